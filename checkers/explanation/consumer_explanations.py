@@ -8,7 +8,7 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
-from checkers.checks.consumers.redeliveries import BY_FAULT, REDELIVERED
+from checkers.checks.consumers.redeliveries import BY_FAULT
 from checkers.checks.consumers.unhandled_messages import (
     DEAD_LETTER,
     EXPIRED,
@@ -38,7 +38,7 @@ from checkers.facts.queues.message_order import passed_by_consumers, receipts
 from checkers.facts.queues.queue_logs import rerouted
 from checkers.history.columns import NEVER, Int
 from checkers.history.meta import Meta
-from checkers.results.figure_names import DIFFERING_FILTERS, POSITION_REUSED
+from checkers.results.figure_names import DIFFERING_FILTERS, POSITION_REUSED, REDELIVERED
 from checkers.results.verdict import Record
 from checkers.text.formatting import at, joined, many
 

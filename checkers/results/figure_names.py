@@ -26,6 +26,9 @@ NAMES_OF_LOSSES: Final = frozenset(
 )
 """The findings and checks by which a plan can expect a loss."""
 
+REDELIVERED: Final = "redelivered"
+"""The count of deliveries after a message's first."""
+
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""
 POSITION_REUSED: Final = "position-reused"

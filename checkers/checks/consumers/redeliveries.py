@@ -15,9 +15,9 @@ from checkers.facts.queues.group_deliveries import deliveries_to, occurrences
 from checkers.facts.service.outages import disruptions
 from checkers.facts.text import value_text
 from checkers.history.columns import FAIL, HANDLE, Int, Mask
+from checkers.results.figure_names import REDELIVERED
 from checkers.results.verdict import Anomaly, Findings
 
-REDELIVERED: Final = "redelivered"
 """The name of the count of redeliveries, and of their bound."""
 EXCEEDED: Final = "redelivered-exceeded"
 """The finding about more redeliveries than their bound allows."""

@@ -2,11 +2,13 @@
 
 import gc
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import Final
 
 _BLAS_THREADS: Final = "OPENBLAS_NUM_THREADS"
+_OWN_PACKAGES: Final = ("checkers", "lab", "nemesis", "nodes")
 
 
 @contextmanager
@@ -18,4 +20,18 @@ def tuned_for_computing() -> Iterator[None]:
         if _BLAS_THREADS not in os.environ:
             os.environ[_BLAS_THREADS] = "1"  # no check uses these threads, and they take time to start
             undo.callback(os.environ.pop, _BLAS_THREADS, None)
+        yield
+
+
+@contextmanager
+def lazy_imports() -> Iterator[None]:
+    """Let those of our modules that are loaded inside the block import another one only when they first use it.
+
+    A run must not do that, since an import during its load would delay its clients.
+    """
+    with ExitStack() as undo:
+        undo.callback(sys.set_lazy_imports_filter, sys.get_lazy_imports_filter())
+        undo.callback(sys.set_lazy_imports, sys.get_lazy_imports())
+        sys.set_lazy_imports_filter(lambda importer, _name, _names: str(importer).partition(".")[0] in _OWN_PACKAGES)
+        sys.set_lazy_imports("all")
         yield

@@ -2,17 +2,15 @@
 
 from typing import Final
 
-from checkers.checks.consumers import delivery_to_consumer_groups
-from checkers.checks.consumers.redeliveries import REDELIVERED
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.remedy import Remedy
 from checkers.facts.faults.restarts import FAILED_START
-from checkers.results.figure_names import DIFFERING_FILTERS
+from checkers.results.figure_names import DIFFERING_FILTERS, REDELIVERED
 from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import reported_evidence
 
-_REDELIVERIES: Final = Symptom(delivery_to_consumer_groups.NAME, figure=REDELIVERED)
+_REDELIVERIES: Final = Symptom(CheckCode.DELIVERY, figure=REDELIVERED)
 _LOSS: Final = Symptom(CheckCode.ACKNOWLEDGED_SURVIVE)
 _NO_PROGRESS: Final = Symptom(CheckCode.PROGRESS_WITH_QUORUM)
 
@@ -131,7 +129,7 @@ REPORTED_DEFECTS: Final = (
         reports=("#2954",),
         mechanism="A broker keeps one subscription for a group, and each queue has one offset for all its members.",
         evidence=lambda trace: () if trace.cause == DIFFERING_FILTERS else None,
-        symptom=Symptom(delivery_to_consumer_groups.NAME, cause=DIFFERING_FILTERS),
+        symptom=Symptom(CheckCode.DELIVERY, cause=DIFFERING_FILTERS),
         control=Control(ControlKind.PROCEDURE, run="rocketmq/rolled-tags"),
         frequency=Frequency(1, 1),
         loses_messages=False,

@@ -20,8 +20,9 @@ main()
 HEAVY = {"asyncio", "duckdb", "jinja2", "psutil", "pyroute2", "rich", "rustworkx"}
 
 
-def imported_by(*arguments):
-    done = subprocess.run([sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=True)
+def imported_by(*arguments, code=0):
+    done = subprocess.run([sys.executable, "-c", PROGRAM, *arguments], capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stderr
     return set(done.stderr.split())
 
 
@@ -42,6 +43,11 @@ def test_a_dry_run_imports_neither_the_runner_nor_the_checks():
     assert modules.isdisjoint(
         {*HEAVY - {"asyncio", "psutil"}, "numpy", "lab.stages.loading.load_phase", "checkers.checks"}
     )
+
+
+def test_an_audit_imports_neither_the_checks_nor_numpy():
+    modules = imported_by("audit", str(ROOT / "examples/audit/rocketmq"), code=1)
+    assert modules.isdisjoint({"numpy", "checkers.checks"})
 
 
 MODULES_OF_EVERY_RUN = (
