@@ -36,7 +36,7 @@ def handled_times_ns(programs: Sequence[Consumer]) -> list[int]:
 def unhandled_keys(keys: Collection[str], programs: Sequence[Consumer]) -> list[str]:
     """Return those of the keys that none of the programs has handled."""
     handled = handled_counts(programs, set(keys))
-    return [key for key in keys if not is_among(key, handled)]
+    return [key for key in keys if key not in handled and not is_among(key, handled)]
 
 
 def keys_handled_too_seldom(acknowledged: Mapping[str, int], programs: Sequence[Consumer]) -> dict[str, int]:

@@ -44,7 +44,8 @@ def separate(texts: Iterable[str], known: Container[str]) -> dict[str, list[str]
     known part consist of known parts only, the commas are taken to belong to the keys.
     """
     texts = list(texts)
-    batches = {text: _split_at_commas(text) for text in texts if text not in known and "," in text.strip(DELIMITERS)}
+    with_commas = (text for text in texts if "," in text and "," in text.strip(DELIMITERS))
+    batches = {text: _split_at_commas(text) for text in with_commas if text not in known}
     partly_known = [parts for parts in batches.values() if any(part in known for part in parts)]
     complete = sum(all(part in known for part in parts) for parts in partly_known)
     are_batches = complete > 0 and complete >= len(partly_known) * SHARE_MIN
@@ -56,6 +57,8 @@ def single_keys(printed: Mapping[str, int], known: Container[str]) -> Counter[st
 
     Texts are split at commas only if the `known` keys show that the program prints batches.
     """
+    if "," not in "".join(printed):  # waits ask this many times a second
+        return Counter(printed)
     counts = Counter[str]()
     for text, keys in separate(printed, known).items():
         for key in keys:

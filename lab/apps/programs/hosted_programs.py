@@ -11,6 +11,7 @@ import termios
 import time
 import tty
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
@@ -31,7 +32,13 @@ from lab.apps.control.program_requests import (
 from lab.apps.program_faults.program_faults import ProgramFault
 from lab.apps.program_faults.program_targets import PROCESS_SPECS
 from lab.apps.programs.host_connections import peer_addresses, program_with_port
-from lab.apps.programs.program_connections import ProgramConnections, joins_topic, relevant_texts, with_program
+from lab.apps.programs.program_connections import (
+    CONNECTIONS_MAX,
+    ProgramConnections,
+    joins_topic,
+    relevant_texts,
+    with_program,
+)
 from lab.apps.programs.program_output import decode_line, keys_in
 from lab.infrastructure import NodeSpec
 from lab.stages.tested_cluster.testcluster import TestCluster
@@ -60,6 +67,7 @@ class HostedPrograms:
         self.played_kills: set[str] = set()
         """The ids of a plan's faults that are under way, whose healing gives any program a new process."""
         self.connections = ProgramConnections(self._program_with_port)
+        self._parse = lru_cache(CONNECTIONS_MAX)(self._habits_of)  # most connections are unchanged when asked again
 
     async def start(self, request: StartProgram) -> StartedProgram:
         """Start a program. Raises LeverError, and ValueError for a wrong host or name."""
@@ -238,9 +246,12 @@ class HostedPrograms:
 
     def _habits(self) -> Iterator[tuple[str, Habit]]:
         """Return the habits that the connections show until now, each with its program. They are parsed on demand."""
-        habits_of = self._cluster.system.abilities.habits or (lambda sent, received: ())
         beginnings = self.connections.beginnings()
-        return ((program, habit) for program, sent, received in beginnings for habit in habits_of(sent, received))
+        return ((program, habit) for program, sent, received in beginnings for habit in self._parse(sent, received))
+
+    def _habits_of(self, sent: bytes, received: bytes) -> Sequence[Habit]:
+        habits_of = self._cluster.system.abilities.habits
+        return () if habits_of is None else habits_of(sent, received)
 
     async def _restart_after_exits(self, name: str) -> None:
         """Start a program again whenever it has ended by itself. After a fault, the healing does that."""

@@ -38,7 +38,7 @@ def place_of(message: Message) -> tuple[str, int]:
 class _DescribedKeys(Mapping[str, KeyMessages]):
     """Describes the messages of a key only when that is asked for, since most keys of a topic are ids and bodies."""
 
-    def __init__(self, by_key: Mapping[str, Sequence[Message]], fields: Mapping[str, Counter[int]]) -> None:
+    def __init__(self, by_key: Mapping[str, Sequence[Message]], fields: Mapping[str, dict[int, int]]) -> None:
         self._by_key = by_key
         self._fields = fields
 
@@ -66,13 +66,14 @@ class MessagesByKey(StoredKeys):
         self.messages = messages
         self._pattern = pattern
         self._by_key: dict[str, list[Message]] = {}
-        self._places: dict[str, Counter[int]] = {}  # how many messages have a key in each position
+        self._places: dict[str, dict[int, int]] = {}  # how many messages have a key in each position
         for message in messages:
             placed_keys = [(place, key) for place, key in self._keys(message) if key]
             for key in {key for _, key in placed_keys}:
                 self._by_key.setdefault(key, []).append(message)
             for place, key in set(placed_keys):
-                self._places.setdefault(key, Counter())[place] += 1
+                counts = self._places.setdefault(key, {})  # a Counter for each key would take several times as long
+                counts[place] = counts.get(place, 0) + 1
         super().__init__(_DescribedKeys(self._by_key, self._places))
 
     def mentioned(self, keys: Iterable[str]) -> list[str]:

@@ -38,7 +38,15 @@ def subject_of(topic: str, label: str) -> str:
 
 class _StoredMessage(msgspec.Struct):
     seq: int
+    subject: str = ""
     data: bytes = b""
+    hdrs: bytes = b""
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """The headers by name. Their first line is the version of the protocol."""
+        fields = (line.partition(":") for line in self.hdrs.decode(errors="replace").split("\r\n")[1:] if line)
+        return {name: value.strip() for name, _, value in fields}
 
 
 class _MessageAnswer(msgspec.Struct):
@@ -105,14 +113,11 @@ class Client:
     async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
         _, end = await self.ends(topic)
         for first in range(position, end, limit):
-            numbers = range(first, min(first + limit, end))
-            if len(numbers) >= MIN_PIPELINED and (entries := await self._pipelined(topic, numbers)):
-                return entries
-            if messages := await self.messages(topic, numbers):
+            if messages := await self.messages(topic, range(first, min(first + limit, end))):
                 return [(message.seq, message.data or b"") for message in messages]
         return []
 
-    async def _pipelined(self, topic: str, numbers: range) -> list[tuple[int, bytes]]:
+    async def _pipelined(self, topic: str, numbers: range) -> list[_StoredMessage]:
         """Ask the leader for all these messages at once. Return nothing after a gap or an error, which `messages` then
         examines. A consumer would be faster still, but it may read from a follower, and changes what a stream keeps."""
         answers: list[bytes] = []
@@ -131,8 +136,8 @@ class Client:
             await has_all.wait()
         await subscription.unsubscribe()
         try:
-            bodies = {answer.message.seq: answer.message.data for answer in map(_ANSWER_DECODER.decode, answers)}
-            return [(number, bodies[number]) for number in numbers]
+            messages = {answer.message.seq: answer.message for answer in map(_ANSWER_DECODER.decode, answers)}
+            return [messages[number] for number in numbers]
         except msgspec.DecodeError, KeyError:
             return []
 
@@ -152,6 +157,8 @@ class Client:
     async def messages(self, topic: str, numbers: range) -> list[Any]:
         """Return the messages with these numbers. A gap counts only if it is still there after a leader has confirmed
         the end, since a new leader may not have applied its whole log yet."""
+        if len(numbers) >= MIN_PIPELINED and (without_gap := await self._pipelined(topic, numbers)):
+            return without_gap
         messages = await asyncio.gather(*(self.message(topic, number) for number in numbers))
         if None in messages:
             _, end = await self.ends(topic)

@@ -250,7 +250,8 @@ def nats_client(numbers, *ends):
 
     async def publish(subject, request, reply):
         seq = json.loads(request)["seq"]
-        message = {"seq": seq, "data": base64.b64encode(b"%d" % seq).decode()}
+        raw = {"data": b"%d" % seq, "hdrs": b"NATS/1.0\r\nNats-Msg-Id: id-%d\r\n\r\n" % seq}
+        message = {"seq": seq, "subject": "orders.new"} | {key: base64.b64encode(raw[key]).decode() for key in raw}
         answer = {"message": message} if seq in numbers else {"error": {"err_code": 10037}}
         await connection.subscribe.call_args.kwargs["cb"](SimpleNamespace(data=json.dumps(answer).encode()))
 
