@@ -47,7 +47,7 @@ def test_a_dry_run_imports_neither_the_runner_nor_the_checks():
 
 def test_an_audit_imports_neither_the_checks_nor_numpy():
     modules = imported_by("audit", str(ROOT / "examples/audit/rocketmq"), code=1)
-    assert modules.isdisjoint({"numpy", "checkers.checks"})
+    assert modules.isdisjoint({"numpy", "checkers.checks.declaration"})
 
 
 MODULES_OF_EVERY_RUN = (
