@@ -1,6 +1,6 @@
 """Decides whether the stops of a user's consumers have met a message. Only then can they show a loss."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from checkers.programs.observations import ConsumerStop, Moment, Omission, Untried
 from checkers.programs.output import RecordedProgram
@@ -28,9 +28,8 @@ def idle_stop_findings(recording: Recording, consumers: Sequence[RecordedProgram
                 )
             else:
                 yield ProgramFinding(NOT_TRIED, Severity.NOTE, f"{text}, and seems to keep its position elsewhere.")
-        if any(stop.moment is Moment.MISSED for stop in stops):
-            text = f"A stop of {consumer.name} has missed its work, whose timing was too uneven."
-            yield doubt(f"{text} Repeat the trial on a quieter machine, or use --handled-query.", NOTHING_AT_RISK)
+        if missed := missed_stop_text(stops):
+            yield doubt(missed, NOTHING_AT_RISK)
         if not stops or any(stop.moment is not Moment.IDLE for stop in stops):
             continue
         text = f"{consumer.name} had no message in hand at any of its stops"
@@ -39,6 +38,16 @@ def idle_stop_findings(recording: Recording, consumers: Sequence[RecordedProgram
         else:
             advice = "so they could not show a loss. Let the producer go on sending, and try this consumer alone."
             yield doubt("\n".join([f"{text}, {advice}", *commands]), NOTHING_AT_RISK)
+
+
+def missed_stop_text(stops: Iterable[ConsumerStop]) -> str:
+    """Return why these stops prove nothing if one has missed the work; else an empty string."""
+    if (program := next((stop.program for stop in stops if stop.moment is Moment.MISSED), None)) is None:
+        return ""
+    return (
+        f"A stop of {program} has missed its work, whose timing was too uneven. Repeat this on a quieter machine, or "
+        "take the handled keys from its database."
+    )
 
 
 def _have_repeated_keys(consumers: Sequence[RecordedProgram], stopped: RecordedProgram, stop_ns: int) -> bool:

@@ -27,7 +27,7 @@ NAMES_OF_LOSSES: Final = frozenset(
 """The findings and checks by which a plan can expect a loss."""
 
 REDELIVERED: Final = "redelivered"
-"""The count of deliveries after a message's first."""
+"""The name of the count of redeliveries, and of their bound."""
 
 UNKNOWN: Final = "unknown"
 """The name of the cause if none is proven."""

@@ -9,8 +9,10 @@ from checkers.results.verdict import Severity
 from lab.apps.background import trial as trial_module
 from lab.apps.background.trial import Application, checked_trial
 from lab.apps.control.program_requests import RunProgram
+from lab.apps.program_faults import backlog_steps
 from lab.apps.program_faults.fault_names import PRODUCER_CUT
 from lab.apps.program_faults.trial_faults import FaultedPrograms
+from lab.apps.program_faults.watched_consumer import WatchedConsumer
 from lab.apps.programs.hosted_programs import HostedPrograms
 from lab.cli.trial_plan import planned_trial
 from lab.errors import UnprovenError
@@ -214,16 +216,53 @@ def test_a_consumer_whose_commit_no_crash_has_met_gets_no_pass(tmp_path, flaw, r
     assert trial.verdict == verdict, trial.explanation
 
 
-@pytest.mark.parametrize(("work_s", "verdict"), [(0.03, "unknown"), (0, "valid")])
-def test_a_stop_that_a_busy_machine_keeps_from_the_work_gives_no_pass(tmp_path, monkeypatch, work_s, verdict):
+def lengthen_steps(monkeypatch, late_s):
     run = HostedPrograms.run
 
     async def run_too_long(programs, request):
-        return await run(programs, RunProgram(request.name, request.seconds and request.seconds + 0.02, request.at_s))
+        return await run(programs, RunProgram(request.name, request.seconds and request.seconds + late_s, request.at_s))
 
     monkeypatch.setattr(HostedPrograms, "run", run_too_long)
+
+
+@pytest.mark.parametrize(("work_s", "late_s"), [(0.03, 0.02), (0.1, 0.04), (0, 0.02)])
+def test_a_stop_that_a_busy_machine_keeps_from_the_work_gives_no_pass(tmp_path, monkeypatch, work_s, late_s):
+    lengthen_steps(monkeypatch, late_s)
     trial, moments = tried(tmp_path, flaws.ACKNOWLEDGES_CANCELLED if work_s else flaws.COMMITS_EACH, work_s=work_s)
-    assert (trial.verdict, Moment.MISSED in moments) == (verdict, bool(work_s)), trial.explanation
+    expected = ("unknown", True) if work_s else ("valid", False)
+    assert (trial.verdict, Moment.MISSED in moments) == expected, trial.explanation
+
+
+def test_a_tests_own_stop_that_has_missed_the_work_proves_nothing(tmp_path, monkeypatch):
+    class Finished(Exception):
+        pass
+
+    def stop_as_test(cluster, plan, application, show):
+        consumer = cluster.spawn("true", "consume", handled=application.handled)
+        producer = cluster.spawn("true", "produce", acknowledged=application.acknowledged)
+        cluster.messages(plan.load.topic, key=application.key)
+        trial_module.time.sleep(2)
+        with cluster.fault("kill,signal=TERM", consumer):
+            pass
+        with pytest.raises(UnprovenError, match="has missed its work"):
+            cluster.unhandled(list(producer.acknowledged), consumer)
+        raise Finished
+
+    lengthen_steps(monkeypatch, 0.02)
+    monkeypatch.setattr(trial_module, "_record_programs", stop_as_test)
+    with pytest.raises(Finished):
+        tried(tmp_path, flaws.ACKNOWLEDGES_CANCELLED, work_s=0.03)
+
+
+@pytest.mark.parametrize(("late_commits", "moment"), [([], Moment.IN_WORK), (["7"], None)])
+def test_a_crash_does_not_follow_a_commit_that_the_brokers_show_late(monkeypatch, late_commits, moment):
+    consumer = WatchedConsumer.__new__(WatchedConsumer)
+    shown = []
+    consumer.given_up = lambda: shown
+    consumer.is_sending = lambda: True
+    monkeypatch.setattr("time.sleep", lambda seconds: shown.extend(late_commits))
+    monkeypatch.setattr(backlog_steps, "_freezes_in_work", lambda consumer, keys: [(True, None, 0)] * 3)
+    assert backlog_steps.freeze_for_crash(consumer) is moment
 
 
 def test_the_first_stop_does_not_wait_for_a_key_of_the_held_consumer(tmp_path):

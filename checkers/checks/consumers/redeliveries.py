@@ -18,7 +18,6 @@ from checkers.history.columns import FAIL, HANDLE, Int, Mask
 from checkers.results.figure_names import REDELIVERED
 from checkers.results.verdict import Anomaly, Findings
 
-"""The name of the count of redeliveries, and of their bound."""
 EXCEEDED: Final = "redelivered-exceeded"
 """The finding about more redeliveries than their bound allows."""
 BY_FAULT: Final = "redeliveries"

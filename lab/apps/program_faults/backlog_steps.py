@@ -12,6 +12,7 @@ from lab.apps.program_faults.watched_consumer import (
     BACKLOG_S,
     FREEZES_AFTER_COMMIT,
     INTO_BACKLOG,
+    LATE_COMMIT_S,
     LOGGING_S,
     LONGEST_FREEZE_S,
     ROUNDS,
@@ -66,7 +67,8 @@ def freeze_for_crash(consumer: WatchedConsumer) -> Moment | None:
         freezes[is_after_commit] += 1
         needed = FREEZES_AFTER_COMMIT if is_after_commit else FREEZES_BEFORE_COMMIT
         is_last = not consumer.is_sending() and consumer.waiting() < INTO_BACKLOG
-        if is_in_batch and (freezes[is_after_commit] >= needed or is_last):
+        is_due = is_in_batch and (freezes[is_after_commit] >= needed or is_last)
+        if is_due and (is_after_commit or consumer.stays_before_commit()):
             return Moment.AFTER_COMMIT if is_after_commit else Moment.IN_WORK
     return None
 
@@ -92,6 +94,8 @@ def freeze_for_signal(consumer: WatchedConsumer) -> Moment | None:
                 continue
             if has_more and not freezes_after_commit and (is_line_first or lines == 1):
                 consumer.program.step_before_signal(*step)
+            elif not consumer.stays_before_commit():
+                continue
             return Moment.IN_WORK
     return None
 
@@ -131,7 +135,8 @@ def _freezes_in_work(consumer: WatchedConsumer, keys: int) -> Iterator[tuple[boo
         if is_in_work:
             freezes += 1
             yield is_in_batch, step, len(run.key_lines_s)
-    consumer.is_work_missed = is_long and lines > INTO_BACKLOG and backlog > 1
+    has_stepped = len(silent_steps_before_lines) > INTO_BACKLOG  # and has not only filled a buffer
+    consumer.is_work_missed = is_long and has_stepped and (backlog > 1 or not freezes)
 
 
 def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
@@ -142,7 +147,7 @@ def _build_backlog(consumer: WatchedConsumer, keys: int) -> int:
     consumer.program.run_for(None)
     consumer.wait_until(lambda: consumer.waiting() < 2, BACKLOG_S)
     _freeze_outside_commit(consumer)  # or the wait for the answer may time out, and the line would never come
-    if _freeze_for_backlog(consumer, BACKLOG_S) < keys:
+    if _freeze_for_backlog(consumer, BACKLOG_S - LATE_COMMIT_S) < keys:
         consumer.program.run_for(None)
         consumer.program.hold_output()
         consumer.wait_until(lambda: consumer.waiting() >= keys or not consumer.is_sending(), consumer.patience_s)
@@ -168,17 +173,17 @@ def _silence_after_freezes(consumer: WatchedConsumer) -> _Silence:
     begins_s = median_high(begin_s for begin_s, _ in silences_s)
     ends_s = sorted(end_s for _, end_s in silences_s)[1]
     is_work = ends_s - begins_s >= WORK_S * (2 if short_gaps > 1 else 1)
-    usual_s = median_low(end_s - begin_s for begin_s, end_s in silences_s)
-    is_long = short_gaps <= 1 and 2 * WORK_S <= usual_s < RUN_S - WORK_S  # a silent run may fill a buffer
+    is_long = short_gaps <= 1 and median_low(end_s - begin_s for begin_s, end_s in silences_s) >= 2 * WORK_S
     return _Silence(begins_s, ends_s if is_work else begins_s, is_long)
 
 
 def freeze_between_messages(consumer: WatchedConsumer) -> Moment:
     """Freeze the consumer when it has printed all keys that it has committed, and let further ones wait for it."""
     _freeze_outside_commit(consumer)
-    if not _freeze_for_backlog(consumer, BACKLOG_S / 2):
-        return Moment.IDLE
-    return Moment.MISSED if consumer.is_work_missed else Moment.IN_BACKLOG
+    backlog = _freeze_for_backlog(consumer, 0)
+    if consumer.is_work_missed:
+        return Moment.MISSED
+    return Moment.IN_BACKLOG if backlog else Moment.IDLE
 
 
 def _freeze_outside_commit(consumer: WatchedConsumer) -> None:
@@ -186,7 +191,7 @@ def _freeze_outside_commit(consumer: WatchedConsumer) -> None:
     for attempt in range(ROUNDS):
         run = consumer.program.run_for(RUN_S + attempt * WORK_S)  # out of step with a steady producer
         time.sleep(SETTLE_S)
-        if run.silence_s > WORK_S / 2 and not consumer.given_up():
+        if run.silence_s > WORK_S / 2 and not consumer.given_up() and consumer.stays_before_commit():
             return
 
 

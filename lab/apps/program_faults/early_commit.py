@@ -13,6 +13,7 @@ from lab.apps.program_faults.watched_consumer import (
     FREEZES_AFTER_COMMIT,
     HOLD_S,
     INTO_BACKLOG,
+    LATE_COMMIT_S,
     LOGGING_S,
     LONGEST_FREEZE_S,
     ROUNDS,
@@ -27,8 +28,6 @@ from lab.apps.programs.progress import Standing
 LONGEST_INTERVAL_S: Final = 65.0
 LONGEST_BATCH_S: Final = 200.0
 """By default, Kafka removes a consumer that has not polled for five minutes."""
-LATE_COMMIT_S: Final = 1.5
-"""Brokers on a busy machine can take so long to show a commit."""
 REPORTING_S: Final = 1.0
 """A producer prints a key at most so long after a consumer could fetch its message."""
 LONG_WORK_S: Final = 0.06

@@ -15,6 +15,8 @@ HOLD_S: Final = 6.5
 """A hold outlasts the usual commit interval of five seconds."""
 SETTLE_S: Final = 0.15
 """In this time the lab reads the last lines, and a commit that was sent reaches the brokers."""
+LATE_COMMIT_S: Final = 1.5
+"""Brokers on a busy machine can take so long to show a commit."""
 LOGGING_S: Final = 0.25
 """A correct consumer prints a key at most so long after its commit."""
 WORK_S: Final = 0.008
@@ -86,6 +88,11 @@ class WatchedConsumer:
     def given_up(self) -> list[str]:
         """Return the keys that the group has committed, and has not handled."""
         return self.standing().given_up(self.passed)
+
+    def stays_before_commit(self) -> bool:
+        """Keep the frozen consumer so, and return whether the brokers then still show no commit without its key."""
+        time.sleep(LATE_COMMIT_S)
+        return not self.given_up()
 
     def waiting(self) -> int:
         """Return how many acknowledged keys, or batches of them, the consumer's group has yet to handle."""

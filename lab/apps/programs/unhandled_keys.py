@@ -8,8 +8,9 @@ from msgspec.structs import replace
 from checkers.programs.handling import shared_keys_text, unhandled_advice, unhandled_keys, was_killed
 from checkers.programs.judge import given_keys_finding
 from checkers.programs.keys import REPEATS_MAX
-from checkers.programs.observations import Awaited, Pending
+from checkers.programs.observations import Awaited, ConsumerStop, Pending
 from checkers.programs.result import STILL_PENDING
+from checkers.programs.stops import missed_stop_text
 from lab.apps.programs.handling import await_handling, await_shared_keys, ended_wait
 from lab.apps.programs.loss_explanation import render_unhandled
 from lab.apps.programs.message_keys import count_keys
@@ -24,21 +25,24 @@ def await_keys_of_test(
     """Wait until the programs have handled the keys that a test names; return those that stay unhandled, and their
     explanation.
 
-    Raises UnprovenError if that cannot be decided, as while a fault of a consumer is not healed, or a query fails.
+    Raises UnprovenError if that cannot be decided, as while a fault of a consumer is not healed, a query fails, or
+    a stop has missed the work.
     """
     recording = cluster.recording
     counts = count_keys(keys)
     expected = list(counts)
     if not expected or not programs:
         raise UnprovenError("unhandled() needs keys that were acknowledged, and programs that handle them")
+    names = [program.name for program in programs]
     await_handling(expected, programs, timeout_s)
     recording.confirm_databases("handled", programs)
     if not (missing := unhandled_keys(expected, programs)):
         shared = {key: count for key, count in counts.items() if count > REPEATS_MAX}
         if behind := await_shared_keys(shared, programs, timeout_s):
             raise UnprovenError(f"{shared_keys_text(behind)}; or use unhandled(set(keys))")
+        if missed := missed_stop_text(stop for stop in recording.so_far().all(ConsumerStop) if stop.program in names):
+            raise UnprovenError(missed)
         return [], ""
-    names = [program.name for program in programs]
     for fault in recording.faults:
         if fault.healed_ns is None and not set(fault.programs).isdisjoint(names):
             raise UnprovenError(f"{len(missing)} keys are not handled yet: heal {fault.spec} first")
