@@ -40,7 +40,8 @@ def await_keys_of_test(
         shared = {key: count for key, count in counts.items() if count > REPEATS_MAX}
         if behind := await_shared_keys(shared, programs, timeout_s):
             raise UnprovenError(f"{shared_keys_text(behind)}; or use unhandled(set(keys))")
-        if missed := missed_stop_text(stop for stop in recording.so_far().all(ConsumerStop) if stop.program in names):
+        stops = (note for note in recording.notes if isinstance(note, ConsumerStop) and note.program in names)
+        if missed := missed_stop_text(stops):
             raise UnprovenError(missed)
         return [], ""
     for fault in recording.faults:
