@@ -295,8 +295,8 @@ class Cluster:
         """Inject and heal the default faults of `lab try` while these programs run, and return when they have gone on.
         Each is stopped and started again. Then ask `lost` or `judge`. The result says what could not be tried.
 
-        Raises UnprovenError if a program ends or stalls too early, or if a consumer has no message in hand at any of
-        its stops, and PlanError after another fault or with `load`.
+        Raises UnprovenError if a program ends or stalls too early, or if the stops of a consumer have missed its
+        work, and PlanError after another fault or with `load`.
         """
         from lab.apps.background.default_faults import play_default_faults  # most tests need no catalogue of events
 
