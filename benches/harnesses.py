@@ -148,17 +148,15 @@ def _require_valid(operations: Sequence[Operation] | Path, model: str, init: Any
 def harnesses(porcupine: Porcupine | None, folder: Path, elle: Path | None, n: int) -> Iterator[Figure]:
     """Measure each kind of history with our engine and with Porcupine or elle-cli, in one run."""
     (registers, register_steps), keys = keyed(n, 5)
-    single_register = [
-        msgspec.structs.replace(operation, key=None)
-        for operation in registers
-        if operation.key == 1 or operation.f == "write"
-    ]
-    writes = [operation for operation in single_register if operation.f == "write"]
-    write_json(writes, folder / "register.jsonl")
-    write_edn(writes, folder / "register.edn")
+    calls = [msgspec.structs.replace(operation, key=None) for operation in registers if operation.f == "write"]
+    last = max(calls, key=lambda write: write.invoked)
+    over = max(write.returned or 0 for write in calls)
+    calls.append(Operation(f="read", process=0, invoked=over + 1, returned=over + 2, result=last.argument))
+    write_json(calls, folder / "register.jsonl")
+    write_edn(calls, folder / "register.edn")
     lines, edn = (shortest_time(lambda end=end: _require_valid(folder / f"register.{end}", "register"), 5, process_time)  # type: ignore[misc]
                   for end in ("jsonl", "edn"))  # fmt: skip
-    comment = f"{2 * len(writes)} events from file to verdict: {edn * 1e3:.3g} ms, JSON lines {lines * 1e3:.3g} ms"
+    comment = f"{2 * len(calls)} events from file to verdict: {edn * 1e3:.3g} ms, JSON lines {lines * 1e3:.3g} ms"
     yield Figure("EDN against JSON lines", edn / lines, "x", 2.0, False, comment)
     yield _compare_without_index(folder, 5 * n)
     transactions = lists(n, 5)
