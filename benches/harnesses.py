@@ -149,6 +149,7 @@ def harnesses(porcupine: Porcupine | None, folder: Path, elle: Path | None, n: i
     """Measure each kind of history with our engine and with Porcupine or elle-cli, in one run."""
     (registers, register_steps), keys = keyed(n, 5)
     calls = [msgspec.structs.replace(operation, key=None) for operation in registers if operation.f == "write"]
+    # Without a read the history would be unknown. The write that began last may always be the last to take effect.
     last = max(calls, key=lambda write: write.invoked)
     over = max(write.returned or 0 for write in calls)
     calls.append(Operation(f="read", process=0, invoked=over + 1, returned=over + 2, result=last.argument))
