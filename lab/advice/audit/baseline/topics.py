@@ -1,6 +1,7 @@
 """Compares each topic, consumer and producer of a cluster with its version in the baseline."""
 
 import contextlib
+import functools
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -75,10 +76,10 @@ class _ClusterVersion:
         """Return what each of these topics or consumers is recognized by in another version of the files."""
         return {topic: _topic_traits(topic, self.inventory.descriptions[topic]) for topic in topics}
 
-    def error_ids(self, topic: TopicId | None, *clients: Client) -> set[str]:
-        """Return the ids of the errors of a topic; none if it cannot be judged."""
+    def error_ids(self, topic: TopicId | None) -> set[str]:
+        """Return the ids of the errors of a topic with the default clients; none if it cannot be judged."""
         with contextlib.suppress(PlanError):
-            return {finding.kind for finding in self.judge(topic, *clients).findings if finding.is_error}
+            return {finding.kind for finding in self.judge(topic).findings if finding.is_error}
         return set()
 
 
@@ -321,13 +322,14 @@ class _TopicComparer:
         """Yield the errors that newly added clients cause by their own settings. Each client is judged with one topic
         of each group of topics with equal guarantees."""
         new = self._new
+        errors_of_topic = functools.cache(new.error_ids)
         for client in new.inventory.clients:
             if client in self._former_clients or client.is_assumed:
                 continue
             for group in new.audit.groups:
                 topic = next(iter(group.topics), None)
                 with contextlib.suppress(PlanError):
-                    errors = _self_caused_errors(new.judge(topic, client), Scope.CLIENT, new.error_ids(topic))
+                    errors = _self_caused_errors(new.judge(topic, client), Scope.CLIENT, errors_of_topic(topic))
                     yield from (replace(finding, topics=tuple(map(str, group.topics))) for finding in errors)
 
     def _removed_client_findings(self) -> Iterator[Finding]:
