@@ -15,6 +15,7 @@ from lab.hosts.kernel.netns import is_machine_root
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
+from lab.stages.results.cpu_tuning import tuned_for_short_command
 
 if TYPE_CHECKING:
     from lab.advice.config_parsing.configuration import Configuration
@@ -149,6 +150,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     unknown, at risk or not tried, if an untried topic has a worse forecast, or if your code fails the audit; else with
     0. Continues an interrupted call.
     """
+    if asked["dry_run"]:
+        click.get_current_context().with_resource(tuned_for_short_command())
     import msgspec
 
     from checkers.text.passwords import masked_command
@@ -194,7 +197,6 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
 
 
 def _seconds(text: str | None) -> float | None:
-
     try:
         return None if text is None else parse_time("--downtime", text).s
     except ValueError as error:

@@ -11,7 +11,7 @@ import click
 from lab.cli.console import RUNS, end, enter_namespace
 from lab.cli.options.output_options import LAB_PAGE, PATCH, PROOF_TEXT, SARIF, TOPOLOGY, OutputFile, WritingCommand
 from lab.errors import ExitCode, PlanError, report_write_errors
-from lab.stages.results.cpu_tuning import lazy_imports, tuned_for_computing
+from lab.stages.results.cpu_tuning import tuned_for_short_command
 from nodes.output_files import Output, refuse_overwriting, write_output
 
 if TYPE_CHECKING:
@@ -75,8 +75,7 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     With --baseline it exits with 1 if SOURCE promises less; else with 3 if a change was not compared; else with 0.
     """
     if not asked["prove"]:
-        click.get_current_context().with_resource(tuned_for_computing())
-        click.get_current_context().with_resource(lazy_imports())
+        click.get_current_context().with_resource(tuned_for_short_command())
     from lab.advice.audit.report import audits_text
     from lab.advice.audit.sources import AuditOptions
 

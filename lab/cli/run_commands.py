@@ -31,7 +31,7 @@ from lab.errors import ExitCode, PlanError
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
 from lab.plan.workload_catalogue import workload_names
-from lab.stages.results.cpu_tuning import tuned_for_computing
+from lab.stages.results.cpu_tuning import tuned_for_computing, tuned_for_short_command
 from nodes.output_files import Output
 
 _RUN_SECTIONS = {
@@ -188,7 +188,7 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     A partition matrix takes its cluster from FILES, which are those of `lab audit`: lab run partitions conf/
     """
     if dry_run:
-        click.get_current_context().with_resource(tuned_for_computing())
+        click.get_current_context().with_resource(tuned_for_short_command())
     from lab.cli.run_and_judge import run_and_report, tables_to_run
     from lab.stages.checking.options import RunOptions
 

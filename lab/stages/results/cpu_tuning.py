@@ -24,12 +24,12 @@ def tuned_for_computing() -> Iterator[None]:
 
 
 @contextmanager
-def lazy_imports() -> Iterator[None]:
-    """Let those of our modules that are loaded inside the block import another one only when they first use it.
+def tuned_for_short_command() -> Iterator[None]:
+    """Tune for computing, and let our modules that are loaded inside the block import others only at their first use.
 
     A run must not do that, since an import during its load would delay its clients.
     """
-    with ExitStack() as undo:
+    with tuned_for_computing(), ExitStack() as undo:
         undo.callback(sys.set_lazy_imports_filter, sys.get_lazy_imports_filter())
         undo.callback(sys.set_lazy_imports, sys.get_lazy_imports())
         sys.set_lazy_imports_filter(lambda importer, _name, _names: str(importer).partition(".")[0] in _OWN_PACKAGES)

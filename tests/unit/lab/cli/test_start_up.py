@@ -50,6 +50,12 @@ def test_an_audit_imports_neither_the_checks_nor_numpy():
     assert modules.isdisjoint({"numpy", "checkers.checks.declaration"})
 
 
+@pytest.mark.parametrize("command", [("assess",), ("run", "partitions")])
+def test_the_dry_run_of_a_batch_imports_neither_the_checks_nor_numpy(command):
+    modules = imported_by(*command, "--system", "nats", "--dry-run")
+    assert modules.isdisjoint({"numpy", "checkers.facts.facts"})
+
+
 MODULES_OF_EVERY_RUN = (
     "checkers.judging.judgement",
     "checkers.report.html",
