@@ -142,7 +142,7 @@ def render_section(calls: Mapping[str, Sequence[Call]]) -> str:
     """Return the Markdown of the matrix, with the options and the known defects of each column."""
     names = [name for name in COLUMNS if calls.get(name)]
     runs = {name: [run for call in calls[name] for run in call.cells] for name in names}
-    cells = [(f"`{cut}`", *(_cell_text(cut, runs[name]) for name in names)) for cut in ROWS]
+    cells = [(f"`{cut}`", *(cell_text([cut], calls[name]) for name in names)) for cut in ROWS]
     columns = [(COLUMNS[name][0], f"`{COLUMNS[name][1]}`", _defect_links(runs[name])) for name in names]
     origins = (origin for name in names for call in calls[name] for origin in call.origins or [Origin()])
     matrix = render_markdown(("cut", *(COLUMNS[name][0] for name in names)), cells)
@@ -151,9 +151,9 @@ def render_section(calls: Mapping[str, Sequence[Call]]) -> str:
     return "\n\n".join([_METHOD, matrix, " ".join([*limits, _TIMERS]), options, render_origins(origins)])
 
 
-def _cell_text(cut: str, runs: Sequence[Run]) -> str:
-    """Return what happened in the worst run of a cut, with its verdict unless that is valid."""
-    of_cut = [run for run in runs if run.cut == cut]
+def cell_text(cuts: Sequence[str], calls: Sequence[Call]) -> str:
+    """Return what happened in the worst run of these cuts, with its verdict unless that is valid."""
+    of_cut = [run for call in calls for run in call.cells if run.cut in cuts]
     if not of_cut:
         return "–"
     worst = max(of_cut, key=lambda run: (run.verdict == INVALID, run.verdict != VALID, run.lost, run.outage_s))

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from lab.batch.comparison.stored_results import stored_results
+from lab.batch.comparison.stored_results import StoredResults, stored_results
 from lab.batch.origin import Origin, render_origins
 from lab.plan.shipped_plans import SHIPPED
 from lab.version import ROOT
@@ -19,6 +19,7 @@ from tools.campaigns.libraries.results import read_results
 from tools.reference.table import Section, code, table_markdown
 
 DATA: Final = ROOT / "docs" / "measured"
+MODE_FIGURES: Final = ("verdict", "lost messages", "longest downtime, s", "median latency, ms")
 _GUIDE: Final = """\
 A figure comes from one run or a few, so *no loss* is no proof. The number of lost messages follows from the load and
 the length of the fault, and does not rank the brokers. The tables have different faults, settings and clients, so
@@ -60,22 +61,35 @@ def sections() -> Iterator[Section]:
     yield Section("Client libraries", libraries.render_section(read_libraries(), results))
 
 
-def _modes_text() -> str:
-    runs = msgspec.toml.decode((DATA / "which-mode.toml").read_bytes(), type=_ModeRuns)
-    stored = stored_results(SHIPPED / "which-mode.toml")
-    assert stored is not None
-    rows = [
-        (
-            code(name) if "=" in name else name,
-            stored.cells[name].verdict,
-            _range_text(f"{count:,.0f}" for count in stored.cells[name].lost),
+def mode_figures() -> dict[str, tuple[str, ...]]:
+    """Return the `MODE_FIGURES` of each cluster of the comparison `which-mode` on Apache's servers."""
+    cells = _stored_modes().cells
+    return {
+        name: (
+            cells[name].verdict,
+            _range_text(f"{count:,.0f}" for count in cells[name].lost),
             _range_text(map(str, times.downtime_s)),
             _range_text(map(str, times.latency_ms)),
         )
-        for name, times in runs.cells.items()
-    ]
-    table = table_markdown(("cluster", "verdict", "lost messages", "longest downtime, s", "median latency, ms"), rows)
-    introduction = _MODES.format(servers=stored.servers)
+        for name, times in _mode_runs().cells.items()
+    }
+
+
+def _stored_modes() -> StoredResults:
+    stored = stored_results(SHIPPED / "which-mode.toml")
+    assert stored is not None
+    return stored
+
+
+def _mode_runs() -> _ModeRuns:
+    return msgspec.toml.decode((DATA / "which-mode.toml").read_bytes(), type=_ModeRuns)
+
+
+def _modes_text() -> str:
+    runs = _mode_runs()
+    rows = [(code(name) if "=" in name else name, *figures) for name, figures in mode_figures().items()]
+    table = table_markdown(("cluster", *MODE_FIGURES), rows)
+    introduction = _MODES.format(servers=_stored_modes().servers)
     return "\n\n".join([f"```\n{runs.command}\n```", introduction, table, runs.remark, render_origins([runs.origin])])
 
 

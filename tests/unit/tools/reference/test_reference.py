@@ -32,6 +32,7 @@ from tests.unit.tools.reference.documents import REFERENCE
 from tools.reference import system_files
 from tools.reference.nodes import served_requests
 from tools.reference.pages import MARK, PAGES, page_path, render_page
+from tools.reference.readme_tables import READMES, with_current_tables
 from tools.reference.source_code import attribute_docstrings, value_meanings
 
 ROOT = Path(__file__).resolve().parents[4]
@@ -43,6 +44,14 @@ CHECKS_SOURCE = "".join(path.read_text() for folder in CHECKS_FOLDERS for path i
 @pytest.mark.parametrize("name", PAGES)
 def test_make_reference_changes_nothing(name):
     assert page_path(name).read_text() == render_page(name), "run make reference"
+
+
+@pytest.mark.parametrize("path", READMES, ids=lambda path: path.name)
+def test_the_tables_of_a_readme_have_the_stored_figures(path):
+    readme = path.read_text()
+    outdated = readme.replace("\n| `isolate-leader` |", "\n| `old` |").replace("\nlost messages ", "\nlost ")
+    assert outdated != readme
+    assert with_current_tables(outdated) == readme, "run make reference"
 
 
 def test_the_generated_pages_are_marked_and_have_tables_only():
