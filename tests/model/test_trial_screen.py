@@ -1,12 +1,16 @@
 """The result of `lab try` has the screen of a run, and the nodes' roles."""
 
+from dataclasses import replace
+
 from lab.apps.background.trial import Application, checked_trial
+from lab.cli.screens import trial_screen
 from lab.cli.screens.output_device import Screen
 from lab.cli.screens.result_faults import fault_lines
 from lab.cli.screens.trial_screen import trial_text
 from lab.cli.trial_plan import planned_trial
 from lab.plan.planfile import tables_text
 from lab.stages.checking.options import RunOptions
+from lab.stages.results.stored_verdict import summary_of
 from tests.model.application import GIVES_UP, REPORTS_FAILED_SENDS, TOPIC, Shop
 from tests.model.assessed_programs import PROGRAMS, SOUND
 from tests.model.virtual_run import write_system_file
@@ -32,6 +36,11 @@ def test_a_pass_knows_its_failovers(tmp_path):
     assert text.startswith(f"valid: all {trial.figures.acknowledged:,} acknowledged keys are in {TOPIC}")
     *of_leaders, of_followers, _cut, _crash = trial.judged.fault_rows
     assert ({bool(row.failover_s) for row in of_leaders}, of_followers.id) == ({True}, "sends-fail")
+
+
+def test_only_the_findings_count_duplicates(tmp_path, monkeypatch):
+    monkeypatch.setattr(trial_screen, "summary_of", lambda *given: replace(summary_of(*given), second_copies=465))
+    assert "465 messages" not in tried(tmp_path, "")[1]
 
 
 def test_a_loss_names_its_keys(tmp_path):

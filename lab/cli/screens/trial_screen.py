@@ -30,7 +30,9 @@ def trial_text(trial: TrialResult, screen: Screen) -> str:
     for untried in (one.text for one in trial.findings if one.kind == NOT_TRIED and verdict):
         sentence, _, command = untried.partition("\n")
         details += [*screen.wrapped(sentence), *(command_lines(screen, command) if command else ())]
-    return render_screen(verdict, replace(summary, why=(headline, *reasons)), screen, details=details)
+    # The findings count the duplicates, without the keys that a restarted producer has used again.
+    shown = replace(summary, why=(headline, *reasons), second_copies=None)
+    return render_screen(verdict, shown, screen, details=details)
 
 
 def _is_about_programs(kind: SentenceKind, check: str) -> bool:
