@@ -6,6 +6,7 @@ Nothing here needs the server or starts a container.
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -15,6 +16,7 @@ from checkers.declarations.claims import Claims
 from lab.advice.advisors import advisor_of
 from lab.advice.assessment.added_settings import added_settings, origins_with_added
 from lab.advice.assessment.cluster_variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
+from lab.advice.assessment.weakest_topic import with_weakest_topic
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.discovery.applied_options import mistake_source
 from lab.advice.discovery.reading import read_configuration
@@ -95,17 +97,19 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
 
 def tables_with_files(path: Path, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """Return the tables of a plan without its faults, for the cluster of `options.files`. Raises PlanError."""
-    configuration = configuration_with_files(path, options)
+    configuration = configuration_with_files(path, configuration_of_files(path, options))
     others = replace(options, system=None, version=None, mode=None, replicas=None, settings=())
     return apply_options(configuration.tables, others), mistake_source(configuration)
 
 
-def configuration_with_files(path: Path, options: RunOptions) -> Configuration:
-    """Return the cluster of `options.files`, with what a plan says beyond it, such as the load. Raises PlanError."""
+def configuration_of_files(path: Path, options: RunOptions) -> Configuration:
+    """Return the cluster of `options.files` for the plan at `path`, with its weakest topic unless the options name one.
+    Raises PlanError."""
     of_plan = as_meant(read_source(find_plan(path)).tables)
     if any(slots_in(of_plan)) or of_plan.get("cluster", {}).keys() & {"system", "mode"}:
         raise PlanError(f"{path} has a cluster of its own; for that of your files: lab run partitions {options.files}")
-    read = read_configuration(
+    read = partial(
+        read_configuration,
         options.files,
         system=options.system,
         version=options.version,
@@ -117,6 +121,12 @@ def configuration_with_files(path: Path, options: RunOptions) -> Configuration:
         for_run=True,
         program=f"lab run {shell_argument(path)}",
     )
+    return read() if options.topic_of_files else with_weakest_topic(read(), read)
+
+
+def configuration_with_files(path: Path, read: Configuration) -> Configuration:
+    """Return a cluster of a user's files, with what a plan says beyond it, such as the load. Raises PlanError."""
+    of_plan = as_meant(read_source(find_plan(path)).tables)
     shared = {name: _add_defaults(read.tables.get(name, {}), of_plan.get(name, {})) for name in ("cluster", "load")}
     runnable = runnable_configuration(replace(read, tables={**read.tables, **shared}))
     tables = {**of_plan, **runnable.tables}

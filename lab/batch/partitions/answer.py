@@ -23,7 +23,7 @@ def answer(matrix: Matrix, longest_list: int | None = None) -> list[str]:
         cells = {cut: figures for (cut, own), figures in matrix.figures.items() if own == column}
         sentences = list(_Sentences(cells, longest_list, has_all_cuts=not cluster.untried).all(cluster.to_copy))
         texts += [f"{matrix.heading(column)}: {' '.join(sentences)}"] if len(matrix.clusters) > 1 else sentences
-    return texts
+    return [*texts, *matrix.untested]
 
 
 def shortened(names: Sequence[str], longest: int | None) -> str:

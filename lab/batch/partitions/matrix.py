@@ -47,6 +47,7 @@ class Matrix:
     limits: Sequence[str] = ()  # notes that decide whether the result holds for the user
     took_s: float = 0.0
     is_interrupted: bool = False
+    untested: Sequence[str] = ()  # sentences about harms in a user's files that no run can show
 
     @property
     def origins(self) -> list[Origin]:
@@ -55,9 +56,10 @@ class Matrix:
 
     @property
     def verdicts(self) -> list[str]:
-        """The verdicts of all runs, and an unknown one for each unfinished cell."""
+        """The verdicts of all runs, and an unknown one for each unfinished cell and each untested harm."""
         cells = self.figures.values()
-        return [run.verdict for cell in cells for run in cell.runs] + ["unknown" for one in cells if one.is_unfinished]
+        unknown = sum(cell.is_unfinished for cell in cells) + len(self.untested)
+        return [run.verdict for cell in cells for run in cell.runs] + ["unknown"] * unknown
 
     def heading(self, column: str) -> str:
         """Return the label of a column without its key, if all columns have that one key and the value is a name."""

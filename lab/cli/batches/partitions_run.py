@@ -43,8 +43,9 @@ from lab.batch.partitions.screen import render_matrix
 from lab.batch.plan_demand import plan_demand
 from lab.cli.batches.comparison_cells import cell_drafts, errors_of
 from lab.cli.batches.comparison_run import prepared_execution
+from lab.cli.batches.untested_files import untested_harms
 from lab.cli.options.comparison_options import ComparisonOptions
-from lab.cli.plan_of_files import configuration_with_files
+from lab.cli.plan_of_files import configuration_of_files, configuration_with_files
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.plan.mistakes import Source
@@ -93,11 +94,11 @@ def run_partitions(
     columns = [_column(draft, asked.cuts, runs_here=runs_here, dry_run=dry_run) for draft in drafts]
     cases = [case for column in columns for case in column.cases]
     refuse_too_many(seed_count * len(cases))
-    limits, about_files = _about_files(path, drafts[0].combination.options)
+    untested, limits, about_files = _about_files(path, drafts)
     notes = list(dict.fromkeys([*notes, *about_files, *(note for column in columns for note in column.notes)]))
     title = f"Partitions of {'; '.join(dict.fromkeys(column.subject for column in columns))}"
     notices = dict.fromkeys(notice for column in columns for notice in column.notices)
-    announcement = [*notices, *notes, *limits, f"{title}: {many(seed_count * len(cases), 'run')}"]
+    announcement = [*notices, *notes, *limits, *untested, f"{title}: {many(seed_count * len(cases), 'run')}"]
     if dry_run:
         return ExitCode.VALID, _preview(announcement, columns, as_json=as_json)
     if execution.is_admitted and any(needs_own_machine(case.plan) for case in cases):
@@ -119,6 +120,7 @@ def run_partitions(
         notes=notes,
         limits=limits,
     )
+    matrix = replace(matrix, untested=untested)
     write_files(matrix, page, title, command)
     code = worst_verdict_code(matrix.verdicts)
     if as_json or asked.as_csv:
@@ -126,13 +128,20 @@ def run_partitions(
     return code, render_matrix(matrix, page, max(shutil.get_terminal_size().columns, COLUMNS))
 
 
-def _about_files(path: Path | None, options: RunOptions) -> tuple[list[str], list[str]]:
-    """Return the sentences about a user's files that decide whether the result holds for them, and the others."""
-    if path is None or options.files is None:
-        return [], []
-    read = configuration_with_files(path, options)
-    limits = [*misread_report(read.inventory.misread_lines, options.files), *read.conditions]
-    return limits, [*read.assumed, *read.left_out]
+def _about_files(path: Path | None, drafts: Sequence[Draft]) -> tuple[list[str], list[str], list[str]]:
+    """Return the sentences about a user's files: the harms that no run tests, what decides whether the result holds for
+    the files, and the others."""
+    untested: list[str] = []
+    limits: list[str] = []
+    others: list[str] = []
+    for options in (draft.combination.options for draft in drafts):
+        if path is not None and options.files is not None:
+            of_files = configuration_of_files(path, options)
+            read = configuration_with_files(path, of_files)
+            untested += untested_harms(of_files, is_topic_named=bool(options.topic_of_files))
+            limits += [*misread_report(read.inventory.misread_lines, options.files), *read.conditions]
+            others += [*read.assumed, *read.left_out]
+    return [*dict.fromkeys(untested)], [*dict.fromkeys(limits)], others
 
 
 def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: bool) -> _Column:
@@ -168,7 +177,7 @@ def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: boo
 def _subject(plan: Plan) -> str:
     """Return what the title says about a cluster: its system, its mode, and the planted flaws."""
     cluster = plan.cluster
-    mode = [f"mode {cluster.mode}"] if product_of(plan).modes() else []
+    mode = [f"mode {cluster.mode}"] if cluster.mode and product_of(plan).modes() else []
     flaws = [f"flaw {flaw}" for flaw in plan.flaws]
     return ", ".join([release_text(cluster.system, cluster.version or ""), *mode, *flaws])
 

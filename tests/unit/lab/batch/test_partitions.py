@@ -4,6 +4,7 @@ import json
 import re
 from concurrent.futures import Future
 from dataclasses import replace
+from functools import partial
 from itertools import pairwise
 
 import pytest
@@ -24,6 +25,7 @@ from lab.batch.partitions.measured_cut import CUT
 from lab.batch.partitions.page import write_files
 from lab.batch.partitions.screen import render_matrix
 from lab.batch.suite import Execution, TableRuns
+from lab.cli.batches import partitions_run
 from lab.cli.main import main
 from lab.errors import ExitCode
 from lab.plan.plan import Plan
@@ -33,6 +35,7 @@ from lab.stages.results.last_screen import COLUMNS, ROWS
 from lab.stages.results.outcome import SURVIVAL, Check, Fault, Outcome
 from lab.stages.results.stored_comparisons import stored_comparisons
 from lab.systems.product import Product
+from tests.unit.lab.advice.audit.clusters import edited
 
 COMPLETE = ["isolate-leader", "split-clients", "isolate-follower"]
 AMONG_BROKERS = ["leader-follower", "leader-followers", "replication"]
@@ -140,6 +143,34 @@ def test_the_cluster_may_come_from_a_users_files(users_pair):
         "brokerName=broker-a\nbrokerId=1\nbrokerRole=SLAVE\nflushDiskType=SYNC_FLUSH # x"
     )
     assert "slave.conf:4" in lab_run(f"partitions {users_pair} --version 5.5.1 --dry-run").output
+
+
+@pytest.mark.parametrize(("option", "stream"), [("", "PAYMENTS"), ("--topic ORDERS", "ORDERS")])
+def test_the_matrix_of_a_users_files_has_their_weakest_topic(tmp_path, option, stream):
+    folder = edited(tmp_path / "files", "nats")
+    weak = {"name": "PAYMENTS", "subjects": ["payments"], "storage": "memory", "num_replicas": 1}
+    (folder / "payments.json").write_text(json.dumps(weak))
+    assert f"The stream is {stream};" in lab_run(f"partitions {folder} --cuts one-way-in --dry-run {option}").output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("option", "code"), [("", 3), ("--set acks=1", 0)])
+def test_valid_runs_do_not_pass_a_client_library_whose_risk_they_lack(tmp_path, monkeypatch, option, code):
+    folder = edited(tmp_path / "files", "kafka")
+    for name in ("producer", "consumer"):
+        (folder / f"{name}.properties").unlink()
+    (folder / "go.mod").write_text("module shop\nrequire github.com/IBM/sarama v1.43.0\n")
+    valid = Future()
+    valid.set_result(Outcome(verdict="valid"))
+    monkeypatch.setattr(LocalExecutor, "submit", lambda *_: valid)
+    monkeypatch.setattr(partitions_run, "prepared_execution", lambda *_, **__: (Execution(jobs=1), False))
+    monkeypatch.setattr(
+        partitions_run,
+        "_claims",
+        partial(lambda read, plan, **_: read(plan, needs_timers=False), partitions_run._claims),
+    )
+    result = lab_run(f"partitions {folder} --cuts one-way-in --offline --out {tmp_path} {option}")
+    assert (result.exit_code, "No run tests go.mod:2" in result.stdout) == (code, bool(code)), result.output
 
 
 @pytest.mark.parametrize(
