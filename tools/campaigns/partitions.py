@@ -33,7 +33,8 @@ a second. A cell shows its worst run, and its times are those without sends. A d
 _CUT_ALONE: Final = "These runs lack [the failover after a cut](../partitions.md#the-failover-after-a-cut)."
 _TIMERS: Final = """\
 RocketMQ's producers refreshed their routes at once; Java's may need 30 s more. Valkey had the lab's
-`down-after-milliseconds=2000`, and [fails over later](#stalls) with its default."""
+`down-after-milliseconds=2000`, and [fails over later](#stalls) with its default. Kafka's brokers were also its
+controllers; with separate ones, a cut between the brokers need not cause a failover."""
 _APACHE: Final = (
     "--system rocketmq --version 5.5.1 --set timerWheelEnable=false --set load.poll_pause=100ms "
     "--set load.routing=pinned"

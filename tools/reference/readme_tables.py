@@ -39,6 +39,6 @@ def _partitions() -> str:
 
 
 def _modes() -> str:
-    columns = [("mode", "brokerRole", *MODE_FIGURES)]
+    columns: list[tuple[str, ...]] = [("mode", "brokerRole", *MODE_FIGURES)]
     columns += [(*_HEADINGS[name], *figures) for name, figures in mode_figures().items()]
     return "\n".join(render_columns([*zip(*columns, strict=True)]))

@@ -16,6 +16,7 @@ from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.config_parsing.inventory import TopicId
 from lab.advice.discovery.misread_lines import misread_texts
 from lab.advice.findings.finding import Finding, Severity
+from lab.advice.grouping import grouped
 from lab.advice.patches.cautions import dangers_of_restart, new_errors, reliance_on_options
 from lab.advice.patches.corrections import CorrectedFiles, corrected_files
 from lab.advice.patches.documents import Revision
@@ -101,13 +102,15 @@ def write_audit_patch(audit: Audit, path: Path, accepted: Sequence[str] = ()) ->
     draft = _open_draft(configuration.named, (fix.setting for fix in fixes), files.revisions)
     before = draft.whole_cluster()
     outcomes: list[Outcome] = []
+    next_audit = audit
     while fixes:
         outcomes += draft.change(fixes)
         tried = {(outcome.wanted.setting, outcome.wanted.topic) for outcome in outcomes}
         next_audit = audit_cluster(draft.state.configuration)
         next_audit = replace(next_audit, findings=tuple(mark_accepted(next_audit.findings, accepted)))
         fixes = [fix for fix in _wanted_fixes(next_audit) if (fix.setting, fix.topic) not in tried]
-    patch = replace(patch_of(_AUDIT_TITLE, outcomes, [*line_steps, *code_steps]), corrected=corrected)
+    steps = [*line_steps, *_remaining_error_steps(next_audit), *code_steps]
+    patch = replace(patch_of(_AUDIT_TITLE, outcomes, steps), corrected=corrected)
     return _write_draft(patch, draft, before, outcomes, path)
 
 
@@ -157,6 +160,13 @@ def _source_code_steps(audit: Audit) -> Iterator[ManualStep]:
         for fix in finding.fixes:
             if fix.is_in_code:
                 yield ManualStep(StepKind.APPLICATION, f"For {finding.where}: {fix}.")
+
+
+def _remaining_error_steps(audit: Audit) -> Iterator[ManualStep]:
+    """Yield an instruction for each kind of error that no setting cures, such as a store without a volume."""
+    remaining = (one for one in audit.findings if _needs_fix(one) and one.is_error and not one.fixes)
+    for kind, (first, *_) in grouped(remaining, lambda finding: finding.kind).items():
+        yield ManualStep(StepKind.EDIT, f"For `{kind}`, which no patch cures: {first.change}.")
 
 
 def _wanted_fixes(audit: Audit) -> Iterator[Wanted]:

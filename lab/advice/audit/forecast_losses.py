@@ -35,6 +35,9 @@ def forecast_loss(judged: JudgedTopic) -> Iterator[Match]:
     for why, forecasts in grouped(unexplained, lambda forecast: forecast.why).items():
         names = [forecast.event for forecast in forecasts]
         remedy = claimed_advice(judged.subject, (event for event in EVENTS if event.name in names))
+        claims = judged.subject.claims
+        if not (remedy or claims.written) and claims.to_sync and Failure.QUICK_RESTART in forecasts[0].failures:
+            remedy = judged.subject.lacking(claims.to_sync.settings)  # only an fsync gets messages out of its memory
         setting = next(iter(Remedy.from_table(remedy).settings), "")
         match = match_at_setting(judged.subject, f"the forecast has a loss in {listed(names)}", setting, remedy)
         yield replace(match, cost=why.rstrip("."))

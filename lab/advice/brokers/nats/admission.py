@@ -5,7 +5,7 @@ from typing import Final
 from urllib.parse import unquote
 
 from checkers.text.formatting import many
-from lab.advice.brokers.nats.routes import route_mistakes
+from lab.advice.brokers.nats.routes import route_mistakes, routes_to_other_hosts
 from lab.advice.config_parsing.file_reading import Reading
 from lab.advice.config_parsing.identities import (
     files_used_unchanged,
@@ -66,10 +66,12 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[Se
     for same in repeated:
         problem = f"{same.nodes} servers have {id_text(same.entry)}"
         yield SetupMistake(MistakeKind.SAME_IDENTITY, damage, problem, same.places, node_values={ID: id_numbers(names)})
+    all_nodes = [*nodes, *[nodes[-1]] * (count - len(nodes))]
     if len(exact) == len(servers) and (len(nodes) == count or len(servers) == 1):
-        yield from _unreachable_servers([*nodes, *[nodes[-1]] * (count - len(nodes))])
-    if len(nodes) == count and len(files_used_unchanged(reading, servers, ROUTE_OPTIONS)) == len(servers):
-        yield from route_mistakes(nodes)
+        yield from _unreachable_servers(all_nodes)
+    are_routes_known = len(nodes) == count or (len(servers) == 1 and routes_to_other_hosts(servers[0]))
+    if are_routes_known and len(files_used_unchanged(reading, servers, ROUTE_OPTIONS)) == len(servers):
+        yield from route_mistakes(all_nodes)
 
 
 def _unreachable_servers(nodes: Sequence[Part]) -> Iterator[SetupMistake]:

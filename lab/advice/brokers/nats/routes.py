@@ -40,6 +40,12 @@ def route_mistakes(nodes: Sequence[Part]) -> Iterator[SetupMistake]:
         )
 
 
+def routes_to_other_hosts(node: Part) -> bool:
+    """Return whether a server has routes, none of which leads to the loopback, so that all may share its file."""
+    routes = [*map(_address, node.value(ROUTES).split())]
+    return bool(routes) and not any(route.is_loopback for route in routes)
+
+
 def _places(nodes: Sequence[Part], keys: Sequence[str]) -> tuple[Place, ...]:
     """Return the line of the first of these keys in each server."""
     entries = (next(node.entries[key] for key in keys if key in node.entries) for node in nodes)

@@ -15,6 +15,7 @@ from lab.advice.brokers.valkey.detection_patterns import SIGNS
 from lab.advice.brokers.valkey.loopback import unjudged_loopback
 from lab.advice.brokers.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
 from lab.advice.brokers.valkey.start_checks import line_problem
+from lab.advice.brokers.valkey.stated_nodes import places_of
 from lab.advice.config_parsing.file_reading import (
     ADDRESSES,
     LOGGING,
@@ -36,6 +37,7 @@ from lab.advice.config_parsing.identities import is_literal
 from lab.advice.config_parsing.includes import included_file
 from lab.advice.config_parsing.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
 from lab.advice.config_parsing.refused_lines import note_refused
+from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.errors import SetupError
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.text_files import TextFile, places_text
@@ -321,11 +323,22 @@ def _set_nodes(
         why = f"as {deployed.place} says"
     elif len(sentinels) == 1 and not others:
         watchers = int(reading.guess(Guess.COORDINATORS, watchers))
+        if watchers > max(count, USUAL_NODES) and not reading.is_overruled("quorum"):
+            reading.inventory.omissions.append(_unseen_sentinels(sentinels, watchers))
     is_beside = watchers == count and all(BROKER in one.roles for one in reading.deployment.with_role(SENTINEL))
     place = "one beside each server, which fails with it" if is_beside else "each on a host of its own"
     reading.assumed.append(f"{many(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
     if not is_beside:
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}
+
+
+def _unseen_sentinels(sentinels: Sequence[Part], count: int) -> Omission:
+    """Return the doubt about a quorum that needs more Sentinels than there are servers."""
+    what = f"only the quorum suggests that there are {count} Sentinels"
+    cost = "if there are no more than the quorum, the loss of one prevents a failover"
+    step = "give the file of each Sentinel, or lower the quorum"
+    place = places_of(sentinels, "quorum")[0]
+    return Omission(Omitted.NODE, place, what, Weight.DECIDING, step, digest=digest_of(what), cost=cost)
 
 
 def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:

@@ -132,10 +132,11 @@ def _appointed_shape(plan: Plan) -> Iterator[Mistake]:
         mistake = f"inSyncReplicas = {master['inSyncReplicas']!r} is not a number of copies"
         yield Mistake(mistake, ("master" if "inSyncReplicas" in plan.master else "broker", "inSyncReplicas"))
         return
-    if copies > min(plan.cluster.nodes):
+    if copies > (nodes := min(plan.cluster.nodes)):
+        fewer_copies = f"inSyncReplicas={nodes}" if nodes > 1 else "brokerRole=ASYNC_MASTER"
         yield Mistake(
-            f"SEND_OK would need {copies} copies, but a group has {min(plan.cluster.nodes)} node(s): no message could "
-            "ever be acknowledged; raise cluster.replicas or set brokerRole=ASYNC_MASTER",
+            f"SEND_OK would need {copies} copies, but a group has {nodes} node(s): no message could "
+            f"ever be acknowledged; raise cluster.replicas or set {fewer_copies}",
             ("cluster", "replicas"),
             (MODE, ("master",), ("broker",)),
         )

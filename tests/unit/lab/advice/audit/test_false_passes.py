@@ -9,8 +9,9 @@ from lab.advice.audit.result import Audit
 from lab.advice.audit.sources import AuditOptions, audit_source
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.findings.finding import Finding, Severity
-from tests.unit.lab.advice.audit.clusters import audited, edited, regressions
+from tests.unit.lab.advice.audit.clusters import EXAMPLES, audited, edited, regressions
 from tests.unit.lab.advice.audit.folders import kinds_in, written
+from tests.unit.lab.advice.audit.screens import flat, screen
 
 
 @pytest.mark.parametrize(("acks", "code"), [("0", 1), ("all", 0)])
@@ -18,6 +19,30 @@ def test_a_sound_rocketmq_does_not_hide_another_system(tmp_path, acks, code):
     edited(tmp_path / "rocketmq", "rocketmq", ("*", "ASYNC_FLUSH", "SYNC_FLUSH"))
     edited(tmp_path / "kafka", "kafka", ("producer*", "=all", f"={acks}"))
     assert (audited(tmp_path)[0], audited(tmp_path, "--system", "rocketmq")[0]) == (code, 0)
+
+
+@pytest.mark.parametrize(("quorum", "code"), [(3, 3), (2, 0)])
+def test_a_quorum_does_not_prove_further_sentinels(tmp_path, quorum, code):
+    folder = edited(tmp_path / "files", "valkey", ("sentinel.conf", "6379 2", f"6379 {quorum}"))
+    assert audited(folder, "--accept", "failover-loses")[0] == code
+
+
+@pytest.mark.parametrize(("host", "code"), [("127.0.0.1", 1), ("0.0.0.0", 0)])
+def test_servers_that_share_a_file_must_not_listen_on_the_loopback(tmp_path, host, code):
+    folder = edited(tmp_path / "files", "nats", ("nats.conf", "port: 6222", f"listen: {host}:6222"))
+    assert audited(folder)[0] == code
+
+
+def test_a_pair_that_waits_for_three_copies_is_not_told_to_stop_waiting(tmp_path):
+    folder = edited(tmp_path / "files", "rocketmq", ("*", "inSyncReplicas=2", "inSyncReplicas=3"))
+    text = flat(screen(folder))
+    assert ("set inSyncReplicas=2" in text, "ASYNC_MASTER" in text) == (True, False)
+
+
+def test_a_loss_from_memory_has_a_setting_as_its_fix():
+    audit = audit_source(EXAMPLES / "valkey", AuditOptions(settings=("wait=2",))).worst
+    (finding,) = (one for one in audit.findings if one.kind == "forecast-loss")
+    assert [*map(str, finding.fixes)] == ["appendfsync always"]
 
 
 def test_a_second_setting_that_is_left_out_is_a_regression():
