@@ -54,6 +54,28 @@ def test_a_program_is_killed_started_again_paused_and_cut_off(tmp_path: Path) ->
         assert not service.running, "the next test must not find it"
 
 
+def test_a_program_behind_a_start_script_has_time_for_its_orderly_end(tmp_path: Path) -> None:
+    """The script ends at once at SIGTERM. The program goes on only when it has seen that."""
+    (tmp_path / "program").write_text("""
+        trap 'until grep -q " Z " /proc/$PPID/stat; do :; done; sleep 0.3; echo handled last; exit' TERM
+        echo ready
+        while :; do sleep 0.02; done
+    """)
+    with brokerlab.cluster(replicas=1, proxies=0, out=tmp_path / "runs") as cluster:
+        service = cluster.spawn("sh", "-c", "sh program; true", handled=r"handled (\S+)", cwd=tmp_path)
+        service.wait_for("ready")
+        with cluster.fault("kill,signal=TERM", service):
+            assert service.handled.counts == {"last": 1}
+        service.wait_for("ready")
+        service.stop()
+        assert service.handled.counts == {"last": 2}
+
+        deaf = cluster.spawn("sh", "-c", "(trap '' TERM; echo ready; sleep 600); true")
+        deaf.wait_for("ready")
+        deaf.stop(grace_s=0.2)
+        assert not deaf.running
+
+
 @pytest.mark.thorough
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(

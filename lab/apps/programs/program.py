@@ -82,7 +82,6 @@ class Program:
         self.secrets: Collection[str] = ()  # hidden where an error quotes the output
         self.may_return = request.supervision != Supervision.NONE
         """Whether it may get a new process without a call of the test."""
-        self._has_terminal = request.handled is not None
         self._folder = folder
         self._lines_to_last_key = 0  # how many lines there are up to the last one with an acknowledged key
         self._lines: list[str] = []
@@ -352,10 +351,9 @@ class Program:
             output.seek(self._bytes_read)
             while True:
                 has_ended = process is None or bool(select.select([process], [], [], POLL_S)[0])
-                if has_ended and self._has_terminal:
-                    self._process_ended = True
-                    with contextlib.suppress(LabError):
-                        self._state()  # the cluster copies the last output before it answers
+                if has_ended and self._is_still_ending():
+                    has_ended = False
+                    time.sleep(POLL_S)
                 *lines, unfinished = (unfinished + output.read()).split(
                     b"\n"
                 )  # after the end of the process its last output is in the file
@@ -369,6 +367,14 @@ class Program:
             self._add_lines([decode_line(unfinished)], cut=not self._exited_with_0())
         if process is not None:
             os.close(process)
+
+    def _is_still_ending(self) -> bool:
+        """Return whether the cluster has not yet seen the end of a process, or waits for its children after a SIGTERM.
+        Otherwise it has copied the last output."""
+        with contextlib.suppress(LabError):  # the cluster was stopped, and the program with it
+            state = ask(self._folder, GetProgram(self.name))
+            return state.running and state.pid in (None, self.pid)
+        return False
 
     def _add_lines(self, lines: Sequence[str], *, cut: bool = False) -> None:
         now_ns = time.monotonic_ns()

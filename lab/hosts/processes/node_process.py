@@ -29,6 +29,7 @@ class NodeProcess:
         self.ended_by: signal.Signals | None = None  # the signal that the lab sent to end it
         self.fault: str | None = None
         self.paused = False
+        self.waits_for_group = False  # its children may finish after its own end, as they must behind a start script
         self.exited = asyncio.Event()
 
     @property
@@ -63,6 +64,14 @@ class NodeProcess:
             for child in psutil.Process(self.pid).children(recursive=True) if self.pid != self.popen.pid else ():
                 with contextlib.suppress(psutil.Error):
                     child.send_signal(number)
+
+    def has_living_group(self) -> bool:
+        """Return whether any process of its process group still runs."""
+        for other in psutil.process_iter():
+            with contextlib.suppress(OSError, psutil.Error):
+                if os.getpgid(other.pid) == self.pid and other.status() != psutil.STATUS_ZOMBIE:
+                    return True
+        return False
 
     def is_stopped(self, *, is_held: bool = False) -> bool:
         """Return whether its cgroup is frozen, or /proc shows every thread of it in a stopped state.

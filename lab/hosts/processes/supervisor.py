@@ -48,6 +48,7 @@ if TYPE_CHECKING:
 PAUSED_ROUND_S = 5.0  # a poll that overruns its time limit by so much was paused with the lab
 READY_POLL_S = 0.01
 SLOWEST_READY_POLL_S = 0.15
+GROUP_POLL_S = 0.05
 READY_POLL_GROWTH = 1.1  # a node that starts slowly is asked less and less often, since it needs the CPU
 EXIT_WAIT_S = 10.0
 STOPPED_WAIT_S = 2.0
@@ -289,6 +290,7 @@ class Supervisor(NodeTable[NodeProcess]):
         process.ended_by = by
         process.fault = fault_id
         if (container := self.spec(node).container) is None:
+            process.waits_for_group = self.spec(node).is_program
             process.send(by)
         else:  # as an engine does, to the first process alone
             from lab.hosts.containers.bundle import stop_signal_of
@@ -488,7 +490,11 @@ class Supervisor(NodeTable[NodeProcess]):
             raise LeverError(f"{node} pid {process.pid} did not end within {EXIT_WAIT_S:g} s of SIGKILL") from None
 
     def _reap(self, node: str, process: NodeProcess) -> None:
-        asyncio.get_running_loop().remove_reader(process.pidfd)
+        loop = asyncio.get_running_loop()
+        loop.remove_reader(process.pidfd)
+        if process.waits_for_group and process.has_living_group():
+            loop.call_later(GROUP_POLL_S, self._reap, node, process)
+            return
         os.close(process.pidfd)
         with contextlib.suppress(ProcessLookupError):
             os.killpg(
