@@ -164,7 +164,7 @@ class UnhandledKeys:
             lines += self._last_habits("").seen.get("sends", ())
         is_killed = was_killed(self._consumers, self._faults)
         lines += unhandled_advice(missing, keys, self._last_habits(topic), was_killed=is_killed)
-        if self._met_crash_before_commit(missing[0]):
+        if self._met_crash_before_commit(missing[0]) and self._met_crash_before_commit(missing[-1]):
             lines.append(
                 "The consumer was killed before a commit, so it may have marked the message as done before its work, "
                 "and skipped it when it came again. If only the line is missing, --handled-query shows that."

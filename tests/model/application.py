@@ -46,6 +46,7 @@ GATHERS = "the consumer works on a whole batch at once, prints its keys, and ack
 GATHERS_AND_CANCELS = "the same, but at SIGTERM it cancels that work, and still acknowledges the batch"
 QUEUES_IN_MEMORY = "the producer prints a key when it queues the message, and retries for ever"
 HAS_OUTBOX = "the same, but the queue outlasts a crash, so that it needs no flush at its end"
+COUNTS_IDS_ANEW = "the broker drops the first messages of a restarted producer, whose ids for deduplication begin anew"
 SECOND_WAITS = "a second consumer waits as a standby"
 SECOND_HANGS = "a second consumer hangs after its first messages"
 ONE_BY_ONE = (
@@ -122,6 +123,11 @@ class Programs:
     async def produce(self, say, stop):
         shop = self._shop
         client = Client(self.broker)
+        for _ in self.placed if shop.flaw == COUNTS_IDS_ANEW else ():
+            await asyncio.sleep(0.5 / shop.rate)  # twice as fast as before, so that it soon reaches new ids
+            say(f"placed {shop.key_of(f'order-{next(self._numbers)}')}")
+            if stop.is_set():
+                return
         if shop.begins_anew:
             self._numbers = itertools.count(PROCESS_NUMBERS * next(self._processes))
         if shop.flaw in (QUEUES_IN_MEMORY, HAS_OUTBOX):

@@ -368,6 +368,11 @@ def test_only_a_producer_that_reports_what_a_crash_takes_is_convicted(tmp_path, 
     assert (trial.verdict, trial.faults[-1].id) == (verdict, "producer-crash"), trial.explanation
 
 
+def test_a_producer_whose_messages_are_dropped_after_its_restart_gets_no_pass(tmp_path):
+    trial, _ = tried(tmp_path, flaws.COUNTS_IDS_ANEW, consumers=(), event=None, resume_s=60)
+    assert (trial.verdict, "since its restart has arrived" in trial.explanation) == ("unknown", True), trial.explanation
+
+
 @pytest.mark.parametrize(("flaw", "is_sound"), [(flaws.QUEUES_IN_MEMORY, False), ("", True)])
 def test_a_test_learns_of_missing_keys_that_the_producer_uses_again(tmp_path, monkeypatch, flaw, is_sound):
     class Finished(Exception):

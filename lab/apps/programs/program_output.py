@@ -15,6 +15,7 @@ _STYLING: Final = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|
 """Escape sequences that set colours, move the cursor or set the window's title. Loggers write them into files, too."""
 
 
+_NEGATION: Final = re.compile(r"(?i)\bnot $")
 _WORD: Final = re.compile(r"[^\s,;\[\](){}'\"]+")
 
 
@@ -85,7 +86,7 @@ def decode_line(line: bytes) -> str:
 
 def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False) -> Iterator[str]:
     """Yield the keys in a line: what the first group of the pattern matches, or the whole match if it has no group.
-    Empty matches are left out.
+    Empty matches are left out, and so are those after the word "not", as in "not placed 17".
 
     ``cut`` says that the line is incomplete, because the program was killed while it wrote. A key at the end of such a
     line is left out, since it may be incomplete, too.
@@ -94,7 +95,8 @@ def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False) -> Iterat
     group = 1 if pattern.groups else 0
     for part in (*complete_parts, last):
         for match in pattern.finditer(part):
-            if match[group] and not (cut and part is last and match.end(group) == len(part)):
+            is_cut = cut and part is last and match.end(group) == len(part)
+            if match[group] and not is_cut and not _NEGATION.search(part, max(match.start() - 4, 0), match.start()):
                 yield match[group]
 
 

@@ -19,6 +19,7 @@ from lab.apps.programs.program import Program
 from lab.apps.programs.program_cluster import ProgramCluster
 
 POLL_S: Final = 0.5
+FIRST_KEYS_NS: Final = 3_000_000_000
 WORD: Final = r"[\w.-]+"
 """Finds the keys in the bodies of a test that has not yet given their pattern."""
 
@@ -125,6 +126,31 @@ class Progress:
                 break
             time.sleep(POLL_S)
         return missing if missing and not later.isdisjoint(earlier.counts) else []
+
+    def await_new_key(self, timeout_s: float) -> list[str]:
+        """Wait until any of the first new keys of the restarted producer has arrived, and return them if none has in
+        time. The others are not awaited, since an outbox may hold some until a further restart."""
+        (producer,) = self.producers
+        deadline = time.monotonic() + timeout_s
+        while True:
+            so_far = self.cluster.recording.so_far()
+            earlier = so_far.judged_producer([producer.name]).acknowledged.counts
+            times_ns = so_far.program(producer.name).acknowledged.first_ns
+            new = [text for text in times_ns if text not in earlier]
+            first = [text for text in new if times_ns[text] - times_ns[new[0]] < FIRST_KEYS_NS]
+            if not first or self._has_any(first, earlier):
+                return []
+            if time.monotonic() >= deadline:
+                return first
+            time.sleep(POLL_S)
+
+    def _has_any(self, texts: Collection[str], earlier: Collection[str]) -> bool:
+        """Return whether any of these keys is stored or handled, or whether nothing can tell. The ``earlier`` ones show
+        where messages have their keys."""
+        if (stored := self._stored([*earlier, *texts])) is not None:
+            return bool(stored.copies(texts))
+        keys = set(possible_keys(texts))
+        return not self.consumers or len(unhandled_keys(keys, self.consumers)) < len(keys)
 
     def await_handled(self, timeout_s: float, *, with_pending: bool) -> list[str]:
         """Wait until the consumers have handled the keys that they have committed, and ``with_pending`` all others that

@@ -78,6 +78,13 @@ def _groups(sent: bytes, received: bytes) -> Iterator[Habit]:
             name, stream = consumer["name"], consumer["stream_name"]
             is_read = f"{stream}.{name}" in pulled or ("SUB", config.get("deliver_subject")) in operations
             yield Habit("joins", name, stream, selects=selects, is_only_declared=not is_read)
+            if is_read and (limit := config.get("max_deliver", 0)) > 0:
+                text = (
+                    f"The consumer {name} has max_deliver={limit}. A message that waits in a slow or stopped client "
+                    "uses up a delivery with each ack_wait, and is lost if that client ends: remove the limit, or "
+                    "raise ack_wait."
+                )
+                yield Habit("receives", text, stream)
 
 
 def _subject_filter(subjects: Sequence[str]) -> MessageFilter:

@@ -108,6 +108,14 @@ def test_groups_of_nats(config, sent, groups):
     assert groups_of(nats.habits(b"CONNECT {}\r\n" + sent, received, "orders"), messages) == groups
 
 
+@pytest.mark.parametrize(("limit", "is_named"), [(3, True), (-1, False)])
+def test_a_limit_on_deliveries_explains_unhandled_messages(limit, is_named):
+    answer = {"type": "io.nats.jetstream.api.v1.consumer_info_response", "stream_name": "orders", "name": "g"}
+    received = json.dumps(answer | {"config": {"max_deliver": limit}}).encode()
+    habits = nats.habits(b"CONNECT {}\r\n" + NEXT % b"g", received, "orders")
+    assert any(habit.kind == "receives" and "max_deliver=3" in habit.text for habit in habits) is is_named
+
+
 @pytest.mark.parametrize("config", [{}, {"deliver_subject": "_INBOX.3"}])
 @pytest.mark.parametrize(
     ("declared", "read", "groups"),

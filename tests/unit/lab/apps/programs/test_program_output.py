@@ -21,6 +21,9 @@ PLACED = re.compile(r"placed (\S+)")
         (b"placed 17, placed 18", ["17,", "18"]),
         (b"placed " + b"7" * 100_000, ["7" * 100_000]),
         (b"not yet 17", []),
+        (b"not placed 17", []),
+        (b"ERROR NOT placed 17 placed 18", ["18"]),
+        (b"knot placed 17", ["17"]),
     ],
 )
 def test_a_key_is_what_a_reader_sees(line, keys):
