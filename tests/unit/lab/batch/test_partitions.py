@@ -4,7 +4,6 @@ import json
 import re
 from concurrent.futures import Future
 from dataclasses import replace
-from functools import partial
 from itertools import pairwise
 
 import pytest
@@ -164,11 +163,8 @@ def test_valid_runs_do_not_pass_a_client_library_whose_risk_they_lack(tmp_path, 
     valid.set_result(Outcome(verdict="valid"))
     monkeypatch.setattr(LocalExecutor, "submit", lambda *_: valid)
     monkeypatch.setattr(partitions_run, "prepared_execution", lambda *_, **__: (Execution(jobs=1), False))
-    monkeypatch.setattr(
-        partitions_run,
-        "_claims",
-        partial(lambda read, plan, **_: read(plan, needs_timers=False), partitions_run._claims),
-    )
+    claims = partitions_run._claims
+    monkeypatch.setattr(partitions_run, "_claims", lambda plan, **_: claims(plan, needs_timers=False))
     result = lab_run(f"partitions {folder} --cuts one-way-in --offline --out {tmp_path} {option}")
     assert (result.exit_code, "No run tests go.mod:2" in result.stdout) == (code, bool(code)), result.output
 
