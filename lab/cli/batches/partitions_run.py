@@ -18,8 +18,6 @@ from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command
 from checkers.text.tables import render_columns
-from lab.advice.assessment.cluster_variant import BY_HAND
-from lab.advice.discovery.misread_lines import misread_report
 from lab.apps.fault_steps.faults import loss_during, with_operator
 from lab.apps.fault_steps.target import Target
 from lab.batch.admission import Demand
@@ -43,9 +41,7 @@ from lab.batch.partitions.screen import render_matrix
 from lab.batch.plan_demand import plan_demand
 from lab.cli.batches.comparison_cells import cell_drafts, errors_of
 from lab.cli.batches.comparison_run import prepared_execution
-from lab.cli.batches.untested_files import untested_harms
 from lab.cli.options.comparison_options import ComparisonOptions
-from lab.cli.plan_of_files import configuration_of_files, configuration_with_files
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.plan.mistakes import Source
@@ -67,6 +63,10 @@ from lab.stages.results.last_screen import COLUMNS
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.systems.interface.plan_settings import origins_in
 from lab.systems.registry import product_of
+lazy from lab.advice.assessment.cluster_variant import BY_HAND
+lazy from lab.advice.discovery.misread_lines import misread_report
+lazy from lab.cli.batches.untested_files import untested_harms
+lazy from lab.cli.plan_of_files import configuration_of_files, configuration_with_files
 
 
 @dataclass(slots=True)
