@@ -89,9 +89,9 @@ clean: ## remove what dead runs left, by their manifests, then the caches and th
 test-slow: tools ## the tests marked slow: exhaustive tables, most real runs, other projects' clients, the browser and long simulations
 	@$(MAKE) $(IN_PARALLEL) MARKED=slow test-clusters test-others
 
-# Real runs, downloads and installations leave a core idle for minutes, and the slow tests without clusters use that time.
-test-rest: bytecode ## what CI runs after `make test`: test-slow, docs, test-compiled, test-headlines and test-wheel
-	@$(MAKE) $(IN_PARALLEL) rest-in-turn rest-in-background
+# Real runs, downloads and installations leave a core idle for minutes, and the other parts use that time.
+test-rest: bytecode ## what CI runs after `make test`: lint, test-slow, docs, test-compiled, test-headlines and test-wheel
+	@$(MAKE) $(IN_PARALLEL) rest-in-turn rest-in-background lint
 
 rest-in-turn:
 	@$(MAKE) MARKED=slow test-clusters
