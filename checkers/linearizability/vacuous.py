@@ -3,6 +3,7 @@
 One observation is enough for the whole history, so keys that nobody has read do not count against it.
 """
 
+from collections import defaultdict, deque
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
@@ -22,6 +23,7 @@ _SILENT: Final = frozenset({"add", "enqueue", "put", "transfer", "write"})
 """The operations of built-in models whose answer tells the client nothing about the object."""
 _WITH_NULL_READS: Final = frozenset({"cas-register", "kv", "kv-append", "multi-register", "register"})
 """The models to which the option `null_read` applies."""
+_STATES_TRIED: Final = 8
 _WRONG_RESULT: Final = "a result that no system gives"
 
 
@@ -80,8 +82,8 @@ def _observes(model: str, op: Operation, *, ignores_null: bool) -> bool:
 def _could_have_refused(model: Model, decision: Decision, operations: Sequence[Operation]) -> bool:
     """Tell whether a user's model refuses some answered operation with another result, or in another state.
 
-    Such a model does not say which operations are reads. The states that are tried are the first, the last, and the
-    one that the operation itself has left, in which a lock cannot be taken again.
+    Such a model does not say which operations are reads. The states that are tried are the first, the last, and those
+    that the operation and some before it have left, in which a lock cannot be taken.
     """
     first = model.init()
     wrong = (msgspec.structs.replace(op, result=_WRONG_RESULT) for op in _answered(operations))
@@ -89,12 +91,13 @@ def _could_have_refused(model: Model, decision: Decision, operations: Sequence[O
         return True
     partition = getattr(model, "partition", lambda _: None)
     order = [op for row in decision.linearization() or () if (op := decision.operations.operation(row))]
-    last: dict[Hashable, Any] = {}
+    recent: dict[Hashable, deque[Any]] = defaultdict(lambda: deque([first], _STATES_TRIED))
     for op in order:
-        _, last[partition(op)] = model.step(last.get(partition(op), first), op)
-        if op.outcome == "ok" and _refuses(model, last[partition(op)], op):
+        states = recent[partition(op)]
+        states.append(model.step(states[-1], op)[1])
+        if op.outcome == "ok" and any(_refuses(model, state, op) for state in states):
             return True
-    return any(_refuses(model, last[partition(op)], op) for op in _answered(order))
+    return any(_refuses(model, recent[partition(op)][-1], op) for op in _answered(order))
 
 
 def _refuses(model: Model, state: Any, op: Operation) -> bool:

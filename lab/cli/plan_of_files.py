@@ -22,6 +22,7 @@ from lab.advice.discovery.applied_options import mistake_source
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.discovery.unread import shell_argument
 from lab.advice.events.catalogue import EVENTS
+from lab.advice.findings.forecast import Failure
 from lab.apps.fault_steps.faults import Step
 from lab.apps.fault_steps.program_steps import KILL_LEADER
 from lab.apps.fault_steps.target import Target
@@ -97,18 +98,18 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
 
 def tables_with_files(path: Path, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """Return the tables of a plan without its faults, for the cluster of `options.files`. Raises PlanError."""
-    configuration = configuration_with_files(path, configuration_of_files(path, options))
+    configuration = configuration_with_files(path, options)
     others = replace(options, system=None, version=None, mode=None, replicas=None, settings=())
     return apply_options(configuration.tables, others), mistake_source(configuration)
 
 
-def configuration_of_files(path: Path, options: RunOptions) -> Configuration:
-    """Return the cluster of `options.files` for the plan at `path`, with its weakest topic unless the options name one.
-    Raises PlanError."""
+def configuration_with_files(path: Path, options: RunOptions) -> Configuration:
+    """Return the cluster of `options.files`, with what a plan says beyond it, such as the load. Unless the options name
+    a topic, it has the one that cuts harm most. Raises PlanError."""
     of_plan = as_meant(read_source(find_plan(path)).tables)
     if any(slots_in(of_plan)) or of_plan.get("cluster", {}).keys() & {"system", "mode"}:
         raise PlanError(f"{path} has a cluster of its own; for that of your files: lab run partitions {options.files}")
-    read = partial(
+    read_files = partial(
         read_configuration,
         options.files,
         system=options.system,
@@ -121,12 +122,10 @@ def configuration_of_files(path: Path, options: RunOptions) -> Configuration:
         for_run=True,
         program=f"lab run {shell_argument(path)}",
     )
-    return read() if options.topic_of_files else with_weakest_topic(read(), read)
-
-
-def configuration_with_files(path: Path, read: Configuration) -> Configuration:
-    """Return a cluster of a user's files, with what a plan says beyond it, such as the load. Raises PlanError."""
-    of_plan = as_meant(read_source(find_plan(path)).tables)
+    read = read_files()
+    if not options.topic_of_files:
+        cuts = [event.name for event in EVENTS if Failure.LEADER_ALONE in event.failures]
+        read = with_weakest_topic(read, read_files, cuts)
     shared = {name: _add_defaults(read.tables.get(name, {}), of_plan.get(name, {})) for name in ("cluster", "load")}
     runnable = runnable_configuration(replace(read, tables={**read.tables, **shared}))
     tables = {**of_plan, **runnable.tables}

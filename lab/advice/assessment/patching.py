@@ -166,7 +166,9 @@ def _remaining_error_steps(audit: Audit) -> Iterator[ManualStep]:
     """Yield an instruction for each kind of error that no setting cures, such as a store without a volume."""
     remaining = (one for one in audit.findings if _needs_fix(one) and one.is_error and not one.fixes)
     for kind, (first, *_) in grouped(remaining, lambda finding: finding.kind).items():
-        yield ManualStep(StepKind.EDIT, f"For `{kind}`, which no patch cures: {first.change}.")
+        yield ManualStep(
+            StepKind.EDIT, f"No patch cures `{kind}` ({first.where}: {first.problem}). Fix: {first.change}."
+        )
 
 
 def _wanted_fixes(audit: Audit) -> Iterator[Wanted]:

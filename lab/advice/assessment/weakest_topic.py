@@ -2,20 +2,23 @@
 
 from collections.abc import Callable, Collection
 from dataclasses import replace
+from typing import Any
 
 from lab.advice.audit.audit import audit_cluster
-from lab.advice.audit.result import Audit, JudgedTopic
+from lab.advice.audit.result import Audit, Group, JudgedTopic
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.config_parsing.inventory import TopicId
 from lab.advice.findings.forecast import Service
 from lab.errors import PlanError
 
 
-def with_weakest_topic(configuration: Configuration, read: Callable[..., Configuration]) -> Configuration:
+def with_weakest_topic(
+    configuration: Configuration, read: Callable[..., Configuration], events: Collection[str] = ()
+) -> Configuration:
     """Return the cluster with the topic that the audit ranks worst among those that the lab can build.
 
     ``configuration`` has the first topic of its files. ``read`` reads these again, with further arguments of
-    `read_configuration`.
+    `read_configuration`. The harm in these ``events`` counts before all other.
     """
     if configuration.form is None:
         return configuration
@@ -23,10 +26,13 @@ def with_weakest_topic(configuration: Configuration, read: Callable[..., Configu
         audit = audit_cluster(read(with_server=False, for_run=False))
     except PlanError:
         return configuration  # the checks of its plans report the mistakes
-    tried = configuration.inventory.tried
-    present = audit.find_group(tried)
-    for group in audit.groups:
-        if present is not None and group.judged.rank >= present.judged.rank:
+
+    def rank(group: Group) -> tuple[int, Any]:
+        return -sum(harm for key, harm in _harms(group.judged).items() if key[0] in events), group.judged.rank
+
+    present = audit.find_group(configuration.inventory.tried)
+    for group in sorted(audit.groups, key=rank):
+        if present is not None and rank(group) >= rank(present):
             break
         for topic in group.topics[:1]:
             try:

@@ -39,7 +39,7 @@ from lab.advice.events.event import Event
 from lab.advice.events.forecasts import forecast_of, with_defects, with_findings
 from lab.advice.events.placement import replica_zones
 from lab.advice.events.user_topic import Subject, subject_of
-from lab.advice.findings.finding import Finding, Where
+from lab.advice.findings.finding import Finding, Severity, Where
 from lab.advice.findings.forecast import Failure, Forecast, Loss
 from lab.advice.findings.hazards import limits_of_absence
 from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
@@ -380,15 +380,17 @@ def _complete_forecasts(
         with_defects(with_findings(forecast, harming), defects) for forecast in _add_conditions(forecasts, subject)
     )
     if any(finding.rule == early_acknowledgement.id and not finding.is_error for finding in findings):
-        return tuple(map(_with_assumed_consumer, completed))
+        return tuple(_with_assumed_consumer(forecast, harming) for forecast in completed)
     return tuple(completed)
 
 
-def _with_assumed_consumer(forecast: Forecast) -> Forecast:
+def _with_assumed_consumer(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
     """Return the forecast for a topic whose consumer acknowledges early only by the lab's assumption. What such a
     consumer holds when it fails says nothing about the user's."""
-    is_held = Failure.CONSUMER_DOWN in forecast.failures and forecast.loss is Loss.BOUNDED and not forecast.findings
-    return replace(forecast, assumes_consumer=is_held)
+    harming = (finding for finding in findings if finding.harms(forecast.failures))
+    has_other_cause = forecast.defects or any(finding.severity is not Severity.OUTAGE for finding in harming)
+    is_held = Failure.CONSUMER_DOWN in forecast.failures and forecast.loss is Loss.BOUNDED
+    return replace(forecast, assumes_consumer=is_held and not has_other_cause)
 
 
 def _add_conditions(forecasts: Sequence[Forecast], subject: Subject) -> Iterator[Forecast]:

@@ -58,7 +58,10 @@ class PrintedKeys(KeyLines):
 
     def add(self, line: str, now_ns: int, *, cut: bool) -> tuple[str, ...]:
         """Take the keys of a line, and return them. ``cut`` is as for `keys_in`."""
-        keys = () if self.pattern is None else tuple(dict.fromkeys(keys_in(self.pattern, line, cut=cut)))
+        if self.pattern is None:
+            return ()
+        # A consumer may report a message that it skips on purpose as "not billed 17".
+        keys = tuple(dict.fromkeys(keys_in(self.pattern, line, cut=cut, skips_negated=self.option == "acknowledged")))
         if keys:
             self.add_keys(keys, now_ns)
             self.other_words.update(words_in(line))
@@ -84,9 +87,9 @@ def decode_line(line: bytes) -> str:
     return _STYLING.sub("", line.decode(errors="replace")).rstrip("\r")
 
 
-def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False) -> Iterator[str]:
+def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False, skips_negated: bool = False) -> Iterator[str]:
     """Yield the keys in a line: what the first group of the pattern matches, or the whole match if it has no group.
-    Empty matches are left out, and so are those after the word "not", as in "not placed 17".
+    Empty matches are left out, and with ``skips_negated`` those after the word "not", as in "not placed 17".
 
     ``cut`` says that the line is incomplete, because the program was killed while it wrote. A key at the end of such a
     line is left out, since it may be incomplete, too.
@@ -96,7 +99,8 @@ def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False) -> Iterat
     for part in (*complete_parts, last):
         for match in pattern.finditer(part):
             is_cut = cut and part is last and match.end(group) == len(part)
-            if match[group] and not is_cut and not _NEGATION.search(part, max(match.start() - 4, 0), match.start()):
+            is_negated = skips_negated and _NEGATION.search(part, max(match.start() - 4, 0), match.start())
+            if match[group] and not (is_cut or is_negated):
                 yield match[group]
 
 

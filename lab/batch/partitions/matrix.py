@@ -47,7 +47,7 @@ class Matrix:
     limits: Sequence[str] = ()  # notes that decide whether the result holds for the user
     took_s: float = 0.0
     is_interrupted: bool = False
-    untested: Sequence[str] = ()  # sentences about harms in a user's files that no run can show
+    untested: Sequence[str] = ()  # sentences about what the audit of a user's files finds, and no run can refute
 
     @property
     def origins(self) -> list[Origin]:

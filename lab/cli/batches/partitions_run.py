@@ -65,8 +65,8 @@ from lab.systems.interface.plan_settings import origins_in
 from lab.systems.registry import product_of
 lazy from lab.advice.assessment.cluster_variant import BY_HAND
 lazy from lab.advice.discovery.misread_lines import misread_report
-lazy from lab.cli.batches.untested_files import untested_harms
-lazy from lab.cli.plan_of_files import configuration_of_files, configuration_with_files
+lazy from lab.cli.batches.audit_doubt import audit_doubt
+lazy from lab.cli.plan_of_files import configuration_with_files
 
 
 @dataclass(slots=True)
@@ -136,9 +136,8 @@ def _about_files(path: Path | None, drafts: Sequence[Draft]) -> tuple[list[str],
     others: list[str] = []
     for options in (draft.combination.options for draft in drafts):
         if path is not None and options.files is not None:
-            of_files = configuration_of_files(path, options)
-            read = configuration_with_files(path, of_files)
-            untested += untested_harms(of_files, is_topic_named=bool(options.topic_of_files))
+            read = configuration_with_files(path, options)
+            untested += filter(None, [audit_doubt(options.files, options)])
             limits += [*misread_report(read.inventory.misread_lines, options.files), *read.conditions]
             others += [*read.assumed, *read.left_out]
     return [*dict.fromkeys(untested)], [*dict.fromkeys(limits)], others

@@ -53,6 +53,14 @@ class Lock:
         return op.f == "release" or not is_held, op.f == "acquire"
 
 
+class ReentrantLock:
+    def init(self):
+        return None
+
+    def step(self, holder, op):
+        return (holder in (None, op.argument), op.argument) if op.f == "acquire" else (True, None)
+
+
 class Fence:
     def init(self):
         return 0
@@ -113,6 +121,9 @@ def test_a_null_that_stands_for_no_answer_is_no_read():
 
 def test_operations_without_a_result_observe_if_the_model_could_refuse_them():
     assert check(in_turn(("acquire", None, None), ("release", None, None)), Lock).verdict == "valid"
+    two_holders = [(f, holder, None) for holder in "ab" for f in ("acquire", "release")]
+    assert check(in_turn(*two_holders), ReentrantLock).verdict == "valid"
+    assert check(in_turn(*two_holders[:2]), ReentrantLock).is_vacuous
     assert check(in_turn(("release", None, None)), Lock).is_vacuous
     assert check(in_turn(("write", 1, None), ("write", 2, None)), Fence).verdict == "valid"
 

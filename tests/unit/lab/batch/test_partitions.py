@@ -34,7 +34,7 @@ from lab.stages.results.last_screen import COLUMNS, ROWS
 from lab.stages.results.outcome import SURVIVAL, Check, Fault, Outcome
 from lab.stages.results.stored_comparisons import stored_comparisons
 from lab.systems.product import Product
-from tests.unit.lab.advice.audit.clusters import edited
+from tests.unit.lab.advice.audit.clusters import consumer, edited
 
 COMPLETE = ["isolate-leader", "split-clients", "isolate-follower"]
 AMONG_BROKERS = ["leader-follower", "leader-followers", "replication"]
@@ -149,24 +149,31 @@ def test_the_matrix_of_a_users_files_has_their_weakest_topic(tmp_path, option, s
     folder = edited(tmp_path / "files", "nats")
     weak = {"name": "PAYMENTS", "subjects": ["payments"], "storage": "memory", "num_replicas": 1}
     (folder / "payments.json").write_text(json.dumps(weak))
+    (folder / "logs.json").write_text('{"name": "LOGS", "subjects": ["l"], "num_replicas": 3, "max_age": 60000000000}')
     assert f"The stream is {stream};" in lab_run(f"partitions {folder} --cuts one-way-in --dry-run {option}").output
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize(("option", "code"), [("", 3), ("--set acks=1", 0)])
-def test_valid_runs_do_not_pass_a_client_library_whose_risk_they_lack(tmp_path, monkeypatch, option, code):
-    folder = edited(tmp_path / "files", "kafka")
-    for name in ("producer", "consumer"):
-        (folder / f"{name}.properties").unlink()
-    (folder / "go.mod").write_text("module shop\nrequire github.com/IBM/sarama v1.43.0\n")
+@pytest.mark.parametrize(
+    ("system", "edit", "file", "finding"),
+    [
+        ("nats", None, ("notes.md", ""), ""),
+        ("nats", None, ("migrate.sh", "nats stream edit ORDERS --replicas 1 -f"), "not-read (migrate.sh"),
+        ("nats", consumer('"num_replicas": 1'), ("notes.md", ""), "fragile-offsets (billing.json"),
+        ("nats", None, ("shop.json", '{"name": "SHOP", "subjects": ["s"], "num_replicas": 5}'), "not-audited"),
+        ("rocketmq", ("broker-a-1.conf", "brokerId=1", "brokerId=0"), ("notes.md", ""), "slave-without-id"),
+    ],
+)
+def test_valid_runs_pass_only_files_whose_audit_passes(tmp_path, monkeypatch, system, edit, file, finding):
+    folder = edited(tmp_path / "files", system, *filter(None, [edit]))
+    (folder / file[0]).write_text(file[1])
     valid = Future()
     valid.set_result(Outcome(verdict="valid"))
     monkeypatch.setattr(LocalExecutor, "submit", lambda *_: valid)
     monkeypatch.setattr(partitions_run, "prepared_execution", lambda *_, **__: (Execution(jobs=1), False))
     claims = partitions_run._claims
     monkeypatch.setattr(partitions_run, "_claims", lambda plan, **_: claims(plan, needs_timers=False))
-    result = lab_run(f"partitions {folder} --cuts one-way-in --offline --out {tmp_path} {option}")
-    assert (result.exit_code, "No run tests go.mod:2" in result.stdout) == (code, bool(code)), result.output
+    result = lab_run(f"partitions {folder} --cuts one-way-in --offline --out {tmp_path}")
+    assert (result.exit_code, finding in " ".join(result.stdout.split())) == (3 if finding else 0, True), result.output
 
 
 @pytest.mark.parametrize(

@@ -39,6 +39,16 @@ def test_a_pair_that_waits_for_three_copies_is_not_told_to_stop_waiting(tmp_path
     assert ("set inSyncReplicas=2" in text, "ASYNC_MASTER" in text) == (True, False)
 
 
+def test_an_outage_does_not_turn_the_assumed_consumer_into_an_error(tmp_path):
+    environment = """{KAFKA_NODE_ID: %d, KAFKA_PROCESS_ROLES: "broker,controller", KAFKA_DEFAULT_REPLICATION_FACTOR: 3,
+        KAFKA_ADVERTISED_LISTENERS: "PLAINTEXT://localhost:9092", KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER,
+        KAFKA_LISTENERS: "PLAINTEXT://:9092,CONTROLLER://:9093",
+        KAFKA_CONTROLLER_QUORUM_VOTERS: "1@k1:9093,2@k2:9093,3@k3:9093"}"""
+    services = (f"  k{n}:\n    image: apache/kafka:4.4.0\n    environment: {environment % n}\n" for n in (1, 2, 3))
+    kinds = kinds_in(written(tmp_path, {"compose.yml": f"services:\n{''.join(services)}"}))
+    assert ("not-admitted" in kinds, "forecast-loss" in kinds) == (True, False)
+
+
 def test_a_loss_from_memory_has_a_setting_as_its_fix():
     audit = audit_source(EXAMPLES / "valkey", AuditOptions(settings=("wait=2",))).worst
     (finding,) = (one for one in audit.findings if one.kind == "forecast-loss")

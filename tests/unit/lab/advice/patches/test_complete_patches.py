@@ -111,4 +111,4 @@ def test_a_patch_names_the_errors_that_no_setting_cures(tmp_path):
     compose = "services:\n  kafka:\n    image: apache/kafka:3.9.1\n    volumes: [data:/srv]\nvolumes: {data: {}}\n"
     audit = audit_source(written(tmp_path / "files", {"compose.yml": compose}), AuditOptions()).worst
     steps = write_audit_patch(audit, tmp_path / "fixes.patch").steps
-    assert [step for step in steps if step.text.startswith("For `ephemeral-store`, which no patch cures: mount")]
+    assert [step for step in steps if re.match("No patch cures `ephemeral-store`.* Fix: mount", step.text)]

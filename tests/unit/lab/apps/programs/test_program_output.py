@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.apps.programs.program_output import decode_line, keys_in
+from lab.apps.programs.program_output import PrintedKeys, decode_line, keys_in
 
 PLACED = re.compile(r"placed (\S+)")
 
@@ -21,13 +21,16 @@ PLACED = re.compile(r"placed (\S+)")
         (b"placed 17, placed 18", ["17,", "18"]),
         (b"placed " + b"7" * 100_000, ["7" * 100_000]),
         (b"not yet 17", []),
-        (b"not placed 17", []),
-        (b"ERROR NOT placed 17 placed 18", ["18"]),
-        (b"knot placed 17", ["17"]),
     ],
 )
 def test_a_key_is_what_a_reader_sees(line, keys):
     assert list(keys_in(PLACED, decode_line(line))) == keys
+
+
+@pytest.mark.parametrize(("option", "keys"), [("acknowledged", ("2", "4")), ("handled", ("1", "2", "3", "4"))])
+def test_a_negated_line_acknowledges_nothing(option, keys):
+    line = "not placed 1 placed 2 NOT placed 3 knot placed 4"
+    assert PrintedKeys(option, PLACED.pattern).add(line, 0, cut=False) == keys
 
 
 def test_a_key_that_a_kill_cut_off_is_none():

@@ -1,0 +1,35 @@
+"""Says why valid runs of the partition matrix cannot pass a user's files."""
+
+from pathlib import Path
+from typing import Final
+
+from checkers.text.escaping import visible_line
+from checkers.text.formatting import joined
+from lab.advice.audit.sources import AuditOptions, audit_source
+from lab.errors import PlanError
+from lab.stages.checking.options import RunOptions
+
+_FINDINGS_NAMED: Final = 3
+
+
+def audit_doubt(files: Path, options: RunOptions) -> str:
+    """Return a sentence that names what keeps the audit of these files from passing; empty if nothing does.
+
+    The runs have one topic, the lab's clients and the lab's addresses, so they refute none of that.
+    """
+    chosen = AuditOptions(
+        system=options.system,
+        version=options.version,
+        settings=options.settings,
+        topic=options.topic_of_files,
+        cluster=options.cluster_of_files,
+        replicas=options.replicas,
+        mode=options.mode,
+    )
+    try:
+        findings = audit_source(files, chosen).findings
+    except PlanError as error:
+        return visible_line(f"Valid runs do not pass your files, which `lab audit` cannot judge: {error}")
+    names = {f"{one.kind} ({one.where})": None for one in findings if one.is_error or one.is_undecided}
+    text = f"Valid runs do not rule out what `lab audit` reports: {joined([*names], _FINDINGS_NAMED)}."
+    return visible_line(text) if names else ""
