@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from lab.advice.assessment.contradictions import contradiction_text
-from lab.advice.assessment.result import Candidate, Row
+from lab.advice.assessment.result import Candidate, Result, Row
 from lab.advice.assessment.untested_code import untested_code_findings
 from lab.advice.assessment.weakest_topic import worse_topics
 from lab.advice.audit.accepting import mark_accepted
@@ -45,6 +45,7 @@ class AuditedRows:
         code_findings = [*mark_accepted(untested_code_findings(configuration, tested.subject), accepted)]
 
         self._audit = audit
+        self._accepted = accepted
         self._tried_topic = tried
         self._findings = (*code_findings, *merge_findings([*audit.findings, *compose_findings]))
         self._untested_code = tuple(finding for finding in code_findings if not finding.is_accepted)
@@ -87,7 +88,7 @@ class AuditedRows:
     def add_findings(self, candidate: Candidate) -> Candidate:
         """Return the result of the cluster with the audit's findings for all its topics, and with the sentence that
         says which topic was tried. Unless --topic has chosen that, the result also gets the topics that may fare
-        worse."""
+        worse, and the errors whose harm its runs have not shown."""
         configuration = replace(candidate.configuration, inventory=candidate.configuration.inventory.without_reader())
         choice = topic_choice(self._audit, self._tried_topic)
         events = [
@@ -96,6 +97,8 @@ class AuditedRows:
             if row.is_applicable and not (row.is_accepted or row.gates_only_if_named)
         ]
         worse = () if configuration.named.topic else worse_topics(self._audit, self._tried_topic, events)
+        passed = (row for row in candidate.rows if row.event in events and row.result is Result.UNPROMISED)
+        errors = dict.fromkeys(finding for row in passed for finding in row.contradicted_by if finding.is_error)
         return replace(
             candidate,
             configuration=configuration,
@@ -103,6 +106,7 @@ class AuditedRows:
             topic_choice=choice,
             worse_topics=worse,
             untested_code=self._untested_code,
+            unreproduced=tuple(one for one in mark_accepted(errors, self._accepted) if not one.is_accepted),
         )
 
     def _judge_changed_topic(self, changes: Mapping[str, str]) -> JudgedTopic:

@@ -419,6 +419,7 @@ class Candidate:
     topic_choice: str = ""  # which of several groups of topics was tried, and which ones are worse
     worse_topics: tuple[str, ...] = ()  # untried groups of topics with a worse forecast, so that it cannot be valid
     untested_code: tuple[Finding, ...] = ()  # what fails the audit in the applications, and is neither run nor accepted
+    unreproduced: tuple[Finding, ...] = ()  # the audit's unaccepted errors that contradict a row which has passed
     roles: Mapping[str, int] = field(default_factory=dict)  # the nodes of each role, the brokers first
     steps: tuple[AdviceStep, ...] = ()
     topology: tuple[Change, ...] = ()  # what the two steps need beside `changes`
@@ -438,8 +439,8 @@ class Candidate:
 
     @property
     def has_untested_risk(self) -> bool:
-        """Whether the audit finds a topic or code that may fare worse than what the runs have tested."""
-        return bool(self.worse_topics or self.untested_code)
+        """Whether the audit finds a topic, code or deployment that may fare worse than what the runs have tested."""
+        return bool(self.worse_topics or self.untested_code or self.unreproduced)
 
     @property
     def verdict(self) -> str:

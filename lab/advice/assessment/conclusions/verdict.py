@@ -27,6 +27,7 @@ class VerdictReason(Enum):
     AT_RISK = auto()
     WORSE_TOPICS = auto()
     UNTESTED_CODE = auto()
+    UNREPRODUCED = auto()
     INCOMPLETE = auto()
     VALID_BUT_EXCUSED = auto()  # an event has a result that counts only if --only names it
     VALID_BUT_ACCEPTED = auto()
@@ -134,6 +135,8 @@ def _unknown_reason(assessment: Assessment, program_tables: Sequence[ProgramTabl
         return VerdictReason.AT_RISK
     if any(candidate.untested_code for candidate in assessment.candidates):
         return VerdictReason.UNTESTED_CODE
+    if any(candidate.unreproduced for candidate in assessment.candidates):
+        return VerdictReason.UNREPRODUCED
     has_worse_topics = any(candidate.worse_topics for candidate in assessment.candidates)
     return VerdictReason.WORSE_TOPICS if has_worse_topics else VerdictReason.INCOMPLETE
 

@@ -99,6 +99,7 @@ def _reason_clause(assessment: Assessment, facts: Headline) -> str:
     excepted = facts.excepted_events
     worse_topics = [printable(names) for candidate in assessment.candidates for names in candidate.worse_topics][:3]
     code = places_text(finding.where for candidate in assessment.candidates for finding in candidate.untested_code)
+    errors = places_text(finding.kind for candidate in assessment.candidates for finding in candidate.unreproduced)
     reason = {
         VerdictReason.LOSS: f"messages were lost {_where_lost(assessment.candidates)}",
         VerdictReason.LOSS_BY_PROGRAMS: "your programs lost messages",
@@ -112,6 +113,7 @@ def _reason_clause(assessment: Assessment, facts: Headline) -> str:
         VerdictReason.AT_RISK: "messages were acknowledged before they were safe, and happened to survive",
         VerdictReason.WORSE_TOPICS: f"{listed(worse_topics)} may fare worse than what was tried; --topic chooses one",
         VerdictReason.UNTESTED_CODE: f"your application may lose messages, and no run tests that ({printable(code)})",
+        VerdictReason.UNREPRODUCED: f"the runs cannot refute the audit's {errors}; --accept excuses a finding",
         VerdictReason.INCOMPLETE: "not every event has a result",
         VerdictReason.VALID_BUT_EXCUSED: f"valid, apart from {many(excepted, 'event')} that the exit code ignores",
         VerdictReason.VALID_BUT_ACCEPTED: f"valid, apart from {many(excepted, 'accepted event')}",

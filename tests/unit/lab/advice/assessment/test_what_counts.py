@@ -11,6 +11,7 @@ from lab.advice.assessment.rendering.first_screen import cautions
 from lab.advice.assessment.rendering.opening import opening_text
 from lab.advice.assessment.rendering.summary import verdict_text
 from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.row_evidence import Evidence, EvidenceKind
 from lab.errors import PlanError
 from lab.plan.plan_from_tables import plan_from_tables
@@ -60,6 +61,25 @@ def test_only_a_worse_forecast_of_an_untried_topic_keeps_it_from_passing(replica
     candidate = assessed(streams(tmp_path, replicas), rows=(row,), has_programs=True)
     assert (candidate.configuration.inventory.tried.name, candidate.verdict) == ("ORDERS", verdict)
     assert ("PAYMENTS" in verdict_text(Assessment((candidate,)))) is (verdict == "unknown")
+
+
+@pytest.mark.parametrize(
+    ("slave_id", "event", "accepted", "verdict"),
+    [
+        (0, "destroy-leader", (), "unknown"),
+        (1, "destroy-leader", (), "valid"),
+        (0, "destroy-leader", ("slave-without-id",), "valid"),
+        (0, "kill-consumer", (), "valid"),
+    ],
+)
+def test_an_error_that_the_copy_lacks_keeps_it_from_passing(slave_id, event, accepted, verdict, tmp_path):
+    folder = edited(tmp_path / "conf", "rocketmq", ("broker-a-1.conf", "brokerId=1", f"brokerId={slave_id}"))
+    (configuration,) = read_candidates([folder], None, None, (), None)
+    audited = AuditedRows(configuration, plan_from_tables(configuration.tables)[0], accepted)
+    row = audited.add_forecast(replace(PASSED, event=event), next(one for one in EVENTS if one.name == event), {})
+    candidate = audited.add_findings(replace(assessed(folder), rows=(row,)))
+    assert candidate.verdict == verdict
+    assert ("slave-without-id" in verdict_text(Assessment((candidate,)))) is (verdict == "unknown")
 
 
 def java_application(folder, statement):
