@@ -55,20 +55,21 @@ def test_a_program_is_killed_started_again_paused_and_cut_off(tmp_path: Path) ->
 
 
 def test_a_program_behind_a_start_script_has_time_for_its_orderly_end(tmp_path: Path) -> None:
-    """The script ends at once at SIGTERM. The program goes on only when it has seen that."""
+    """The script ends at once at SIGTERM, and the program works a little longer."""
     (tmp_path / "program").write_text("""
-        trap 'until grep -q " Z " /proc/$PPID/stat; do :; done; sleep 0.3; echo handled last; exit' TERM
+        trap 'trap "" TERM; sleep 0.3; echo handled last; exit' TERM
         echo ready
         while :; do sleep 0.02; done
     """)
     with brokerlab.cluster(replicas=1, proxies=0, out=tmp_path / "runs") as cluster:
-        service = cluster.spawn("sh", "-c", "sh program; true", handled=r"handled (\S+)", cwd=tmp_path)
-        service.wait_for("ready")
-        with cluster.fault("kill,signal=TERM", service):
-            assert service.handled.counts == {"last": 1}
-        service.wait_for("ready")
-        service.stop()
-        assert service.handled.counts == {"last": 2}
+        for script in ("sh program; true", "timeout 1h sh program; true", "sh program 2>&1 | tee log"):
+            service = cluster.spawn("sh", "-c", script, handled=r"handled (\S+)", cwd=tmp_path)
+            service.wait_for("ready")
+            with cluster.fault("kill,signal=TERM", service):
+                assert service.handled.counts == {"last": 1}, script
+            service.wait_for("ready")
+            service.stop()
+            assert service.handled.counts == {"last": 2}, script
 
         deaf = cluster.spawn("sh", "-c", "(trap '' TERM; echo ready; sleep 600); true")
         deaf.wait_for("ready")

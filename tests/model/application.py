@@ -76,6 +76,7 @@ class Shop:
     logs: bool = False  # a consumer with threads also prints a line before its work on each message
     flush_s: float = 0.0  # if set, it collects the messages in a buffer instead, and handles them so often
     begins_anew: bool = False  # each process of the producer begins with the first key
+    has_checkpoint: bool = False  # after a restart, the producer reports its last keys again
     rate: float | None = None  # of the producer, if it is not that of the scenario
 
     def key_of(self, value):
@@ -123,6 +124,9 @@ class Programs:
     async def produce(self, say, stop):
         shop = self._shop
         client = Client(self.broker)
+        for message in self.placed[-20:] if shop.has_checkpoint else ():
+            await asyncio.sleep(1 / shop.rate)
+            say(f"placed {shop.key_of(message.value)}")
         for _ in self.placed if shop.flaw == COUNTS_IDS_ANEW else ():
             await asyncio.sleep(0.5 / shop.rate)  # twice as fast as before, so that it soon reaches new ids
             say(f"placed {shop.key_of(f'order-{next(self._numbers)}')}")

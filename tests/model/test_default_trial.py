@@ -360,6 +360,7 @@ def test_the_faults_end_at_the_first_loss(tmp_path):
         (flaws.QUEUES_IN_MEMORY, {}, "invalid"),
         (flaws.QUEUES_IN_MEMORY, {"begins_anew": True}, "invalid"),
         (flaws.HAS_OUTBOX, {}, "valid"),
+        ("", {"has_checkpoint": True}, "valid"),
         ("", {"begins_anew": True, "once": ("stored",)}, "valid"),
     ],
 )
@@ -368,9 +369,14 @@ def test_only_a_producer_that_reports_what_a_crash_takes_is_convicted(tmp_path, 
     assert (trial.verdict, trial.faults[-1].id) == (verdict, "producer-crash"), trial.explanation
 
 
-def test_a_producer_whose_messages_are_dropped_after_its_restart_gets_no_pass(tmp_path):
-    trial, _ = tried(tmp_path, flaws.COUNTS_IDS_ANEW, consumers=(), event=None, resume_s=60)
-    assert (trial.verdict, "since its restart has arrived" in trial.explanation) == ("unknown", True), trial.explanation
+@pytest.mark.parametrize("has_checkpoint", [False, True])
+def test_a_producer_whose_messages_are_dropped_after_its_restart_gets_no_pass(tmp_path, has_checkpoint):
+    trial, _ = tried(
+        tmp_path, flaws.COUNTS_IDS_ANEW, consumers=(), event=None, resume_s=60, has_checkpoint=has_checkpoint
+    )
+    assert trial.verdict == "unknown"
+    doubts = [finding.text for finding in trial.findings if finding.severity is not Severity.NOTE]
+    assert ["since its restart has arrived" in doubt for doubt in doubts] == [True], trial.explanation
 
 
 @pytest.mark.parametrize(("flaw", "is_sound"), [(flaws.QUEUES_IN_MEMORY, False), ("", True)])

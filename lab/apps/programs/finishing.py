@@ -118,7 +118,8 @@ class _Ending:
         cluster.recording.confirm_databases("acknowledged", running.producers)
         self._lines = cluster.recording.so_far().judged_producer(self._flow.producers).acknowledged
         outputs = [producer.acknowledged for producer in running.producers]
-        other_words = (word for output in outputs for word in output.other_words)
+        matched = set(possible_keys(text for output in outputs for text in output))  # also those that are not judged
+        other_words = (word for output in outputs for word in output.other_words if word not in matched)
         lines = self._lines_until_last_stored() if is_hurried else len(self._lines.lines)
         self._printed = Acknowledged(
             self._lines.counts_in_first(lines), other_words, no_keys_text=outputs[0].no_keys_text

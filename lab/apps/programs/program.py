@@ -29,7 +29,7 @@ from lab.apps.control.program_requests import (
 )
 from lab.apps.control.program_requests import Supervision as Supervision
 from lab.apps.programs.database import Database
-from lab.apps.programs.program_output import Acknowledged, PrintedKeys, decode_line
+from lab.apps.programs.program_output import Acknowledged, PrintedKeys, decode_line, lookalike_line
 from lab.errors import LabError, PlanError, ProgramError
 from lab.recording.rundir import RunDir
 from nodes.pidfd import open_pidfd
@@ -268,6 +268,16 @@ class Program:
         exits = [Exit(t_ns=end.t_ns, program=self.name, code=_exit_code(end), is_own=end.is_own) for end in ends]
         with self._changed:
             return [*self._observations, *exits]
+
+    def pattern_doubts(self) -> list[str]:
+        """Return a sentence for each pattern of keys that also matches lines which may say the opposite."""
+        with self._changed:
+            return [
+                f"{keys.option}={keys.pattern.pattern!r} also matches the line {masked_text(line, self.secrets)!r} of "
+                f"{self.name}: begin the pattern with \\b, or with the whole word"
+                for keys in dict.fromkeys((self._acknowledged, self._handled))
+                if keys.pattern is not None and (line := lookalike_line(keys.pattern, self._lines))
+            ]
 
     def line_times_ns(self, pattern: str) -> list[int]:
         """Return when each line was read that matches this pattern, by the same clock as `times`."""

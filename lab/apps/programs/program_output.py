@@ -2,7 +2,8 @@
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from string import ascii_letters
 from typing import Final
 
 from checkers.programs.output import KeyLines
@@ -15,6 +16,7 @@ _STYLING: Final = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|
 """Escape sequences that set colours, move the cursor or set the window's title. Loggers write them into files, too."""
 
 
+_LONGEST_PREFIX: Final = 4  # a longer one is the unfinished line of another thread
 _NEGATION: Final = re.compile(r"(?i)\bnot $")
 _WORD: Final = re.compile(r"[^\s,;\[\](){}'\"]+")
 
@@ -102,6 +104,20 @@ def keys_in(pattern: re.Pattern[str], line: str, *, cut: bool = False, skips_neg
             is_negated = skips_negated and _NEGATION.search(part, max(match.start() - 4, 0), match.start())
             if match[group] and not (is_cut or is_negated):
                 yield match[group]
+
+
+def lookalike_line(pattern: re.Pattern[str], lines: Sequence[str]) -> str | None:
+    """Return a line in which the pattern matches only the end of a word that it matches as a whole in other lines, as
+    "acked 17" in "nacked 17". Such a line may say the opposite."""
+    if not pattern.groups:
+        return None
+    line_by_prefix: dict[str, str] = {}
+    for line in lines:
+        if (match := pattern.search(line)) and line[match.start() : match.start(1)][:1].isalpha():
+            before = line[: match.start()]
+            line_by_prefix.setdefault(before[len(before.rstrip(ascii_letters + "_")) :], line)
+    prefixed = (line for prefix, line in line_by_prefix.items() if 0 < len(prefix) <= _LONGEST_PREFIX)
+    return next(prefixed, None) if "" in line_by_prefix else None
 
 
 def _split_shared_line(pattern: re.Pattern[str], line: str) -> Iterator[str]:

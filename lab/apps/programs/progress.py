@@ -135,10 +135,13 @@ class Progress:
         while True:
             so_far = self.cluster.recording.so_far()
             earlier = so_far.judged_producer([producer.name]).acknowledged.counts
-            times_ns = so_far.program(producer.name).acknowledged.first_ns
+            printed = so_far.program(producer.name)
+            times_ns = printed.acknowledged.first_ns
             new = [text for text in times_ns if text not in earlier]
             first = [text for text in new if times_ns[text] - times_ns[new[0]] < FIRST_KEYS_NS]
-            if not first or self._has_any(first, earlier):
+            repeated = printed.printed_again
+            resumes_from_checkpoint = repeated and next(iter(earlier)) not in repeated and not producer.ended
+            if self._has_any(first, earlier) if first else not resumes_from_checkpoint:
                 return []
             if time.monotonic() >= deadline:
                 return first

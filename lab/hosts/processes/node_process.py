@@ -29,7 +29,7 @@ class NodeProcess:
         self.ended_by: signal.Signals | None = None  # the signal that the lab sent to end it
         self.fault: str | None = None
         self.paused = False
-        self.waits_for_group = False  # its children may finish after its own end, as they must behind a start script
+        self.waits_for_session = False  # its children may finish after its own end, as they must behind a start script
         self.exited = asyncio.Event()
 
     @property
@@ -60,18 +60,30 @@ class NodeProcess:
                 self.cgroup.kill()
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.pid, number)
+        if number is signal.SIGKILL and self.waits_for_session:
+            self.send_to_session(number, spares_filters=False)
         with contextlib.suppress(psutil.Error):
             for child in psutil.Process(self.pid).children(recursive=True) if self.pid != self.popen.pid else ():
                 with contextlib.suppress(psutil.Error):
                     child.send_signal(number)
 
-    def has_living_group(self) -> bool:
-        """Return whether any process of its process group still runs."""
-        for other in psutil.process_iter():
+    def send_to_session(self, number: signal.Signals, *, spares_filters: bool = True) -> None:
+        """Send a signal to all processes of its session, except those that read another one's output through a pipe.
+        Such a filter, as `tee`, must pass on the last lines, and then ends by itself."""
+        members = self.living_session()
+        outputs = {_pipe_of(pid, fd) for pid in members for fd in (1, 2)} - {None}
+        for pid in [pid for pid in members if not (spares_filters and _pipe_of(pid, 0) in outputs)]:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, number)
+
+    def living_session(self) -> list[int]:
+        """Return the processes of its session that still run."""
+        members = []
+        for pid in psutil.pids():
             with contextlib.suppress(OSError, psutil.Error):
-                if os.getpgid(other.pid) == self.pid and other.status() != psutil.STATUS_ZOMBIE:
-                    return True
-        return False
+                if os.getsid(pid) == self.pid and psutil.Process(pid).status() != psutil.STATUS_ZOMBIE:
+                    members.append(pid)
+        return members
 
     def is_stopped(self, *, is_held: bool = False) -> bool:
         """Return whether its cgroup is frozen, or /proc shows every thread of it in a stopped state.
@@ -89,6 +101,15 @@ class NodeProcess:
             return False
         stopped_states = "Tt" if not is_held else "TtD" if self.cgroup is None else "TtDS"
         return bool(states) and all(state in stopped_states for state in states)
+
+
+def _pipe_of(pid: int, fd: int) -> str | None:
+    """Return the name of the pipe that a descriptor of a process leads to; None for anything else."""
+    try:
+        target = os.readlink(f"/proc/{pid}/fd/{fd}")
+    except OSError:
+        return None
+    return target if target.startswith("pipe:") else None
 
 
 # --- Tells how long a process without a cgroup of its own has waited for a CPU.

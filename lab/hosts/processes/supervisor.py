@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 PAUSED_ROUND_S = 5.0  # a poll that overruns its time limit by so much was paused with the lab
 READY_POLL_S = 0.01
 SLOWEST_READY_POLL_S = 0.15
-GROUP_POLL_S = 0.05
+SESSION_POLL_S = 0.05
 READY_POLL_GROWTH = 1.1  # a node that starts slowly is asked less and less often, since it needs the CPU
 EXIT_WAIT_S = 10.0
 STOPPED_WAIT_S = 2.0
@@ -289,8 +289,10 @@ class Supervisor(NodeTable[NodeProcess]):
         process = self._running_process(node)
         process.ended_by = by
         process.fault = fault_id
-        if (container := self.spec(node).container) is None:
-            process.waits_for_group = self.spec(node).is_program
+        if self.spec(node).is_program:
+            process.waits_for_session = True
+            process.send_to_session(by)
+        elif (container := self.spec(node).container) is None:
             process.send(by)
         else:  # as an engine does, to the first process alone
             from lab.hosts.containers.bundle import stop_signal_of
@@ -492,8 +494,8 @@ class Supervisor(NodeTable[NodeProcess]):
     def _reap(self, node: str, process: NodeProcess) -> None:
         loop = asyncio.get_running_loop()
         loop.remove_reader(process.pidfd)
-        if process.waits_for_group and process.has_living_group():
-            loop.call_later(GROUP_POLL_S, self._reap, node, process)
+        if process.waits_for_session and process.living_session():
+            loop.call_later(SESSION_POLL_S, self._reap, node, process)
             return
         os.close(process.pidfd)
         with contextlib.suppress(ProcessLookupError):

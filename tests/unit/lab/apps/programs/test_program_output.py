@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.apps.programs.program_output import PrintedKeys, decode_line, keys_in
+from lab.apps.programs.program_output import PrintedKeys, decode_line, keys_in, lookalike_line
 
 PLACED = re.compile(r"placed (\S+)")
 
@@ -31,6 +31,19 @@ def test_a_key_is_what_a_reader_sees(line, keys):
 def test_a_negated_line_acknowledges_nothing(option, keys):
     line = "not placed 1 placed 2 NOT placed 3 knot placed 4"
     assert PrintedKeys(option, PLACED.pattern).add(line, 0, cut=False) == keys
+
+
+@pytest.mark.parametrize(
+    ("lines", "lookalike"),
+    [
+        (["placed 1", "unplaced 2"], "unplaced 2"),
+        (["event=not_placed 1", "event=placed 2"], "event=not_placed 1"),
+        (["re_placed 1", "re_placed 2"], None),
+        (["INFO placed 1", "placed 2placed 3", "receivedplaced 4"], None),
+    ],
+)
+def test_a_pattern_that_matches_two_words_is_ambiguous(lines, lookalike):
+    assert lookalike_line(PLACED, lines) == lookalike
 
 
 def test_a_key_that_a_kill_cut_off_is_none():

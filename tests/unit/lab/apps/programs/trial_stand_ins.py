@@ -99,6 +99,9 @@ class Program:
         self.was_stopped = not self.ended
         self.ends = min(self.ends, self.clock.now)
 
+    def pattern_doubts(self):
+        return []
+
     def wait(self):
         return self.code
 
