@@ -9,7 +9,14 @@ from tools.campaigns import partitions
 from tools.reference.measurements import MODE_FIGURES, mode_figures
 
 READMES: Final = (ROOT / "README.md", ROOT / "README.zh-CN.md")
-_COLUMNS: Final = ("controllers", "kafka", "nats", "rabbitmq", "valkey")
+_COLUMNS: Final = {
+    "controllers": "RocketMQ {}, controllers",
+    "kafka": "Kafka {}",
+    "nats": "NATS {}",
+    "rabbitmq": "RabbitMQ {}",
+    "valkey": "Valkey {}, `wait=1`",
+}
+"""The heading of each column, with a place for its version."""
 _ROWS: Final = (("isolate-leader",), ("leader-namesrvs", "leader-sentinels"))
 """The cuts of each row. No cluster has more than one of them."""
 _HEADINGS: Final = {
@@ -35,7 +42,8 @@ def _partitions() -> str:
         (", ".join(f"`{cut}`" for cut in cuts), *(partitions.cell_text(cuts, calls[name]) for name in _COLUMNS))
         for cuts in _ROWS
     ]
-    return render_markdown(("cut", *(partitions.COLUMNS[name][0] for name in _COLUMNS)), rows)
+    versions = {name: re.findall(r"--version (\S+)", partitions.COLUMNS[name][1])[0] for name in _COLUMNS}
+    return render_markdown(("cut", *(heading.format(versions[name]) for name, heading in _COLUMNS.items())), rows)
 
 
 def _modes() -> str:
