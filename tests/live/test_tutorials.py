@@ -96,6 +96,7 @@ def test_the_schedule_of_the_plan(tmp_path):
     assert not difference(dry_run, tmp_path)
 
 
+@pytest.mark.thorough
 def test_the_search_and_the_shrinking(tmp_path):
     follow(TUTORIAL, tmp_path, "5. A search", "6. The smallest plan")
 

@@ -48,6 +48,10 @@ RARELY_RUN = (
     "commits_one_ahead",
     "commits_buffered",
     "queues_in_memory",
+    "reports_early",
+    "sends_one_way",
+    "swallows_handler_error",
+    "swallows_send_error",
 )
 
 
