@@ -273,7 +273,7 @@ class Program:
         """Return a sentence for each pattern of keys that also matches lines which may say the opposite."""
         with self._changed:
             return [
-                f"{keys.option}={keys.pattern.pattern!r} also matches the line {masked_text(line, self.secrets)!r} of "
+                f"{keys.option}='{keys.pattern.pattern}' also matches {masked_text(line, self.secrets)!r} of "
                 f"{self.name}: begin the pattern with \\b, or with the whole word"
                 for keys in dict.fromkeys((self._acknowledged, self._handled))
                 if keys.pattern is not None and (line := lookalike_line(keys.pattern, self._lines))
