@@ -109,7 +109,7 @@ def write_audit_patch(audit: Audit, path: Path, accepted: Sequence[str] = ()) ->
         next_audit = audit_cluster(draft.state.configuration)
         next_audit = replace(next_audit, findings=tuple(mark_accepted(next_audit.findings, accepted)))
         fixes = [fix for fix in _wanted_fixes(next_audit) if (fix.setting, fix.topic) not in tried]
-    steps = [*line_steps, *_remaining_error_steps(next_audit), *code_steps]
+    steps = [*line_steps, *_remaining_error_steps(audit, next_audit), *code_steps]
     patch = replace(patch_of(_AUDIT_TITLE, outcomes, steps), corrected=corrected)
     return _write_draft(patch, draft, before, outcomes, path)
 
@@ -162,9 +162,11 @@ def _source_code_steps(audit: Audit) -> Iterator[ManualStep]:
                 yield ManualStep(StepKind.APPLICATION, f"For {finding.where}: {fix}.")
 
 
-def _remaining_error_steps(audit: Audit) -> Iterator[ManualStep]:
-    """Yield an instruction for each kind of error that no setting cures, such as a store without a volume."""
-    remaining = (one for one in audit.findings if _needs_fix(one) and one.is_error and not one.fixes)
+def _remaining_error_steps(before: Audit, after: Audit) -> Iterator[ManualStep]:
+    """Yield an instruction for each kind of error that the patch leaves, such as a store without a volume. `new_errors`
+    names those that it adds."""
+    errors = {finding.kind for finding in before.findings if finding.is_error}
+    remaining = (one for one in after.findings if one.kind in errors and _needs_fix(one) and not one.fixes)
     for kind, (first, *_) in grouped(remaining, lambda finding: finding.kind).items():
         yield ManualStep(
             StepKind.EDIT, f"No patch cures `{kind}` ({first.where}: {first.problem}). Fix: {first.change}."

@@ -12,8 +12,10 @@ from lab.plan.fault_reference import sections
 from lab.recording.injections import injections
 from lab.recording.rundir import RunDir
 from nemesis.vocabulary import kind_of
+from tests.examples import thorough
 
 EXAMPLES = {entry.example: entry.arguments for section in sections() for entry in section.entries}
+FIRST_OF_KIND = {kind_of(example): example for example in reversed(EXAMPLES)}
 SHORT = ("--rate", "20", "--clients", "2", "--time-limit", "12s", "--seed", "1")
 
 
@@ -24,10 +26,15 @@ def lab(monkeypatch, *arguments):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("example", EXAMPLES)
-def test_an_example_is_accepted_and_takes_effect_in_a_simulation(example, tmp_path, monkeypatch):
-    command = ("run", *EXAMPLES[example])
-    dry_run = lab(monkeypatch, *command, "--dry-run")
+def test_an_example_is_accepted(example, monkeypatch):
+    dry_run = lab(monkeypatch, "run", *EXAMPLES[example], "--dry-run")
     assert dry_run.exit_code == 0, dry_run.output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("example", [one if one in FIRST_OF_KIND.values() else thorough(one) for one in EXAMPLES])
+def test_an_example_takes_effect_in_a_simulation(example, tmp_path, monkeypatch):
+    command = ("run", *EXAMPLES[example])
     simulated = lab(monkeypatch, *command, *SHORT, "--simulated", "--json", "--out", str(tmp_path))
     if simulated.exit_code == 2:
         assert "cannot be simulated" in simulated.output
