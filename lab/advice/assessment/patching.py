@@ -164,8 +164,8 @@ def _source_code_steps(audit: Audit) -> Iterator[ManualStep]:
 
 def _remaining_error_steps(before: Audit, after: Audit) -> Iterator[ManualStep]:
     """Yield an instruction for each kind of error that the patch leaves, such as a store without a volume. `new_errors`
-    names those that it adds."""
-    errors = {finding.kind for finding in before.findings if finding.is_error}
+    names those that it adds, and misread lines have their own steps."""
+    errors = {finding.kind for finding in before.findings if finding.is_error and not finding.comes_first}
     remaining = (one for one in after.findings if one.kind in errors and _needs_fix(one) and not one.fixes)
     for kind, (first, *_) in grouped(remaining, lambda finding: finding.kind).items():
         yield ManualStep(

@@ -43,6 +43,7 @@ class Omission:
     cost: str = ""  # if that of its rule does not fit
     topics: tuple[str, ...] = ()  # those that it concerns; empty if it is about the whole cluster
     harmed_by: tuple[frozenset[Failure], ...] = ()  # as of a `Finding`
+    doubts_guess: bool = False  # a comparison with a baseline settles that guess itself
 
     def to_json(self) -> dict[str, Any]:
         """Return the omission as plain JSON values."""

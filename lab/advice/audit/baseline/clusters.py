@@ -89,7 +89,10 @@ def compared_omissions(audit: Audit) -> list[Omission]:
     since they are compared with their topics.
     """
     omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
-    compared = [*filter(_is_compared, omissions), *_start_script_omissions(audit)]
+    compared = [
+        *(one for one in omissions if _is_compared(one) and not one.doubts_guess),
+        *_start_script_omissions(audit),
+    ]
     if all(omission.digest for omission in compared):
         return compared
     files_digest = digest_of(*sorted(map(digest_of, read_cluster_files(audit))))

@@ -338,7 +338,9 @@ def _unseen_sentinels(sentinels: Sequence[Part], count: int) -> Omission:
     cost = "if there are no more than the quorum, the loss of one prevents a failover"
     step = "give the file of each Sentinel, or lower the quorum"
     place = places_of(sentinels, "quorum")[0]
-    return Omission(Omitted.NODE, place, what, Weight.DECIDING, step, digest=digest_of(what), cost=cost)
+    return Omission(
+        Omitted.NODE, place, what, Weight.DECIDING, step, digest=digest_of(what), cost=cost, doubts_guess=True
+    )
 
 
 def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
