@@ -147,8 +147,8 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     The result is a table and one page.
 
     Exits with 1 if a row with your settings or your programs is invalid or exceeds --downtime; else with 3 if one is
-    unknown, at risk or not tried, if an untried topic has a worse forecast, or if your code fails the audit; else with
-    0. Continues an interrupted call.
+    unknown, at risk or not tried, if an untried topic has a worse forecast, or for an untested error of the audit; else
+    with 0. Continues an interrupted call.
     """
     if asked["dry_run"]:
         click.get_current_context().with_resource(tuned_for_short_command())
