@@ -57,7 +57,10 @@ def _outage_phrases(figures: Figures, phrases: Phrases) -> Iterator[str]:
     if figures.outage_s is None:  # not measured
         return
     if _was_noticed(figures.outage_s):
-        yield _what_was_down(figures.downtime, outage_text(figures.outage_s, digits=1), phrases)
+        downtime = figures.downtime
+        if bypassed and downtime and (downtime.affected, *downtime.groups) == (Affected.GROUPS, bypassed.group):
+            downtime = None  # or else the same group would be down twice
+        yield _what_was_down(downtime, outage_text(figures.outage_s, digits=1), phrases)
     elif not bypassed:
         yield phrases.no_outage
 

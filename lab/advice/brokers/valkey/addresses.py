@@ -114,7 +114,10 @@ def _monitored(sentinel: Part) -> tuple[str, str]:
 
 
 def _plain_replicas(nodes: StatedNodes, servers: Sequence[Part | None]) -> Iterator[SetupMistake]:
-    """A replica speaks TLS to its master only with tls-replication. ``servers`` begin with the master."""
+    """A replica speaks TLS to its master only with tls-replication. ``servers`` begin with the master.
+
+    This mistake has not been tried on real servers.
+    """
     master = next(filter(None, servers), None)
     if master is None or master.value("tls-port", "0") in ("0", master.value("port", "6379")):
         return

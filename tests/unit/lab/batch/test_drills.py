@@ -169,6 +169,11 @@ def test_only_a_valid_run_says_that_nothing_is_lost(verdict):
     assert render_figures(Figures(verdict=verdict)) == verdict
 
 
+def test_a_group_is_down_once_although_producers_have_noticed_a_part_of_that():
+    text = render_figures(read_columns(PUBLISHED)[-1].figures["two-pairs"])
+    assert (text.count("one group (broker-a) down"), text.count("some sends failed")) == (1, 1)
+
+
 def test_a_fault_that_the_monitoring_has_missed_is_counted():
     check = Check(CheckCode.MONITORING_NOTICES, counts={"faults": 2}, metrics={"noticed a after s": [5.0, 6.0]})
     figures = figures_of(Outcome(verdict="valid", faults=(Fault("a"), Fault("b")), records=(check,)))

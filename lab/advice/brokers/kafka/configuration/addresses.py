@@ -122,7 +122,10 @@ def _misleads_clients(broker: Part, address: Address | None, users: Counter[Addr
 
 def _coordinators_on_loopback(reading: Reading, brokers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield a mistake for the brokers that look for ZooKeeper or the controllers only on their own loopback. That works
-    if each host has a member of one ensemble, which a file of ZooKeeper then lists."""
+    if each host has a member of one ensemble, which a file of ZooKeeper then lists.
+
+    The mistake with ZooKeeper has not been tried on real servers.
+    """
     has_ensemble = any(re.search(r"(?m)^server\.\d+ *=", file.text) for file in reading.files if not file.origin)
     entries = []
     numbers = []
