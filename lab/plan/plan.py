@@ -175,6 +175,11 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         tuple[str, ...],
         key_doc("settings whose values are never shown; a run adds those that the system declares secret", ["licence"]),
     ] = ()
+    java: Annotated[
+        int,
+        Meta(ge=0, le=99),
+        key_doc("the release of Java for Apache RocketMQ's servers, which the lab downloads; 0: the machine's", 17),
+    ] = 0
     proxies: Annotated[
         int, Meta(ge=0, le=8), key_doc("proxies for the gRPC clients of RocketMQ 5, each on a host of its own", 2)
     ] = 0

@@ -16,7 +16,8 @@ from lab.plan.toml_reader import read_source
 from lab.plan.user_files import with_located_files
 from lab.plan.workload_needs import WORKLOAD
 
-_RARE_KEYS: Final = ("services", "masked_settings", "topics", "prepare_for")  # of [cluster]; written only if set
+_RARE_KEYS: Final = ("java", "services", "masked_settings", "topics", "prepare_for")
+"""The keys of [cluster] that are written only if they are set."""
 _ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
 _FITTED_KEYS: Final = (
     ("load", "clients"),

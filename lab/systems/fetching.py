@@ -15,7 +15,7 @@ from checkers.safe_files import replace_file
 from lab.errors import SetupError
 from lab.hosts.privileges.userns import require_linux
 from lab.permissions import make_folders
-from lab.plan.plan import Plan
+from lab.plan.plan import ROCKETMQ, Plan
 from lab.show import Show
 from lab.systems.downloads.downloading import Needed, cache_root, only_download, reporting_to
 from lab.systems.interface.changes import changes_of
@@ -74,12 +74,16 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
     for version in (product_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
         for needed in product_of(plan).needed_downloads(plan, version):
             _obtain(needed)
-    if plan.load.client == "java":
-        from lab.systems.toolchains.jdk import fetched_jdk, java_program
+    number = plan.cluster.java if plan.cluster.system == ROCKETMQ else 0
+    if (number or plan.load.client == "java") and (fetches := _fetches.get()):
+        from lab.systems.toolchains.jdk import fetched_jdk, java_of, java_program
 
-        if not java_program("javac") and (fetches := _fetches.get()):
+        if plan.load.client == "java" and not java_program("javac"):
             with _download("a JDK for the Java client", fetches):
                 fetched_jdk()
+        if number and not java_of(number):
+            with _download(f"Java {number}", fetches):
+                fetched_jdk(number)
 
 
 def published_releases(system: str, like: str) -> list[str]:

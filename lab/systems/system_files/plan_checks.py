@@ -32,7 +32,10 @@ if TYPE_CHECKING:
     from lab.systems.system_files.system_file import SystemFile
 
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
-    *(("cluster", key) for key in ("groups", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")),
+    *(
+        ("cluster", key)
+        for key in ("groups", "java", "sizes", "more_topics", "proxies", "topic_types", "ordered_groups")
+    ),
     *(("load", key) for key in ("client", "retries", "routing", "wait_store_msg_ok")),
     *((table,) for table in (*ROLE_TABLES, "flaws")),
 )

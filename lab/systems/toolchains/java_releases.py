@@ -37,6 +37,12 @@ class Release:
     version: str
     lib: Path
     is_users: bool = False  # it lies in a folder that the user has named, and may differ from the published one
+    chosen_java: str | None = None  # the path of the Java that the plan asks for
+
+    @property
+    def java(self) -> str:
+        """The path of the Java that runs its servers. Raises ReleaseMissing."""
+        return self.chosen_java or java()
 
     @property
     def checksum(self) -> str:

@@ -9,19 +9,27 @@ from typing import Final
 from lab.systems.toolchains.conda import fetched_tool, tool_folder
 
 RELEASE: Final = 17  # the oldest that runs every supported version of Kafka
-TOOL: Final = f"java-{RELEASE}"
+TOOL: Final = "java-{}"
 HOME: Final = "lib/jvm"
 
 
-def fetched_jdk() -> Path:
+def fetched_jdk(release: int = RELEASE) -> Path:
     """Return the folder with the lab's JDK and Maven, which is downloaded if it is missing. Raises SetupError."""
-    return fetched_tool(TOOL, [f"openjdk={RELEASE}", "maven=3.9"])
+    return fetched_tool(TOOL.format(release), [f"openjdk={release}", "maven=3.9"])
+
+
+def java_of(release: int) -> str | None:
+    """Return the path of the java of exactly this release, on the machine or in the cache; None if there is none."""
+    own, fetched = machines_program("java"), tool_folder(TOOL.format(release)) / HOME / "bin/java"
+    if own and _release_of(own) == release:
+        return own
+    return str(fetched) if fetched.exists() else None
 
 
 def java_program(name: str = "java") -> str | None:
     """Return the path of java or javac; None if there is none. Both are from the lab's JDK if that is in the cache and
     the machine has no JDK as new."""
-    fetched = tool_folder(TOOL) / HOME / "bin" / name
+    fetched = tool_folder(TOOL.format(RELEASE)) / HOME / "bin" / name
     if fetched.exists() and not (machines_program("javac") and _is_new_enough(machines_program("java"), RELEASE)):
         return str(fetched)
     return machines_program(name)
@@ -40,9 +48,12 @@ def machines_program(name: str) -> str | None:
 
 def _is_new_enough(java: str | None, oldest_release: int) -> bool:
     """A Java that does not tell its release, such as a wrapper script, counts as new enough."""
-    if java is None:
-        return False
+    return java is not None and (_release_of(java) or oldest_release) >= oldest_release
+
+
+def _release_of(java: str) -> int | None:
+    """Return the number, such as 8 or 17, in the file `release` of a Java; None without one."""
     files = (home / "release" for home in Path(java).resolve().parents[1:3])  # Java 8 has jre/bin/java
     text = next((file.read_text(errors="replace") for file in files if file.is_file()), "")
     found = re.search(r'^JAVA_VERSION="(?:1\.)?(\d+)', text, re.MULTILINE)
-    return found is None or int(found[1]) >= oldest_release
+    return int(found[1]) if found else None

@@ -68,7 +68,7 @@ def java_program(release: Release, kind: str, folder: Path, options: Sequence[st
     logging_options = _write_log_configuration(release.line, kind, folder, conf)
     heap, direct = MEMORY[kind]
     argv = (
-        java(),
+        release.java,
         "-Xms32m",
         f"-Xmx{heap}m",
         f"-XX:MaxDirectMemorySize={direct}m",

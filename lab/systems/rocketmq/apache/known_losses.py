@@ -301,7 +301,7 @@ KNOWN_LOSSES: Final = (
         source=UNREPORTED,
         events=("disk-full",),
         mechanism="The write to the mapped file fails, and Java 17 reports that too late, at times in place of "
-        "releasing the log's lock.",
+        "releasing the log's lock. Three runs on Java 25 lost nothing.",
         mitigation=f"{_AGAINST_FULL_DISK} Do not rebuild the consume queues: a start that reads the damaged record "
         "deletes all of the log after it. With `writeWithoutMmap=true`, a run still lost one message.",
         breaks=Promise.STORED,

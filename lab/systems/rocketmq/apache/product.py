@@ -23,7 +23,7 @@ from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.election_delays import late_slaves, retaken_route
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
-from lab.systems.rocketmq.apache.release import java, release_of
+from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.rocketmq.plan_checks.faults import may_add_queues
 from lab.systems.rocketmq.producer_settings import can_choose_queues
 from lab.systems.rocketmq.product import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR, RocketMQProduct
@@ -129,7 +129,8 @@ class ApacheRocketMQ(RocketMQProduct):
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
         from lab.systems.downloads.class_archives import ClassArchive
 
-        ClassArchive(java(), release_of(plan).lib).make(node_folders, say)
+        release = release_of(plan)
+        ClassArchive(release.java, release.lib).make(node_folders, say)
 
     def changed(self, plan: Plan, change: Change) -> Plan:
         versions = {name: version for name, version in plan.versions.items() if name != ROCKETMQ}

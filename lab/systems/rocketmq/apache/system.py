@@ -25,7 +25,7 @@ from lab.systems.downloads.class_archives import ClassArchive
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.apache.jvm_programs import admin_command, compiler_options, java_program
 from lab.systems.rocketmq.apache.property_keys import translated
-from lab.systems.rocketmq.apache.release import Release, java, release_of
+from lab.systems.rocketmq.apache.release import Release, release_of
 from lab.systems.rocketmq.apache.store_files import StoreFiles
 from lab.systems.rocketmq.apache.typed_topics import TYPED_TOPICS
 from lab.systems.rocketmq.calls import Assigned, LogPattern, LogPiece, NodeStatus, queue_of
@@ -145,7 +145,7 @@ class RocketMQSystem(RocketMQNodes):
         release = self.release_on(node)
         settings = self._settings(node)
         (folder / f"{kind}.conf").write_text(write_properties(settings), encoding="utf-8")
-        options = (*compiler_options(release.line, kind, settings), *ClassArchive(java(), release.lib).options())
+        options = (*compiler_options(release.line, kind, settings), *ClassArchive(release.java, release.lib).options())
         program = java_program(release, kind, folder, options)
         return NodeSpec(
             name=node,

@@ -20,6 +20,8 @@ from lab.systems.downloads.downloading import ToolFailed, cache_root, only_downl
 from lab.systems.fetching import OFFLINE, fetch_missing, fetching, obtain_server, published_releases
 from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_of
+from lab.systems.rocketmq.apache.jvm_programs import java_program
+from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.servers import server_folder
 from lab.systems.toolchains import conda, jdk, maven
 
@@ -103,8 +105,27 @@ def test_the_machines_jdk_is_used_if_it_is_new_enough(programs, release, is_used
     _ = script(programs / "javac")
     (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
     assert (jdk.has_java(8), jdk.has_java(17)) == (True, is_used)
-    fetched = script(conda.tool_folder(jdk.TOOL) / jdk.HOME / "bin/java")
+    fetched = script(conda.tool_folder("java-17") / jdk.HOME / "bin/java")
     assert jdk.java_program() == str(own if is_used else fetched)
+
+
+@pytest.mark.parametrize(("release", "is_used"), [("17.0.9", True), ("25.0.3", False)])
+def test_a_plan_gets_exactly_its_java(programs, tmp_path, release, is_used):
+    own = script(programs / "java")
+    (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
+    script(tmp_path / "package" / jdk.HOME / "bin/java")
+    script(programs / "conda", f'case "$*" in *openjdk=17*) /bin/cp -r {tmp_path}/package "$4";; esac')
+    for part in ("client", "server"):
+        (cache_root() / "rocketmq/5.5.1" / part).mkdir(parents=True)
+    plan = build_plan({"cluster": {"system": "rocketmq", "version": "5.5.1", "java": 17}}, "plan")
+    if not is_used:
+        with pytest.raises(SetupError, match="set JAVA_HOME"):
+            release_of(plan)
+    with fetching(Silent()):
+        fetch_missing(plan)
+    fetched = conda.tool_folder("java-17") / jdk.HOME / "bin/java"
+    assert java_program(release_of(plan), "broker", tmp_path).argv[0] == str(own if is_used else fetched)
+    assert fetched.exists() != is_used
 
 
 @pytest.mark.parametrize(
