@@ -19,6 +19,13 @@ def thorough(*arguments: object, **options: str) -> object:
     return pytest.param(*arguments, marks=pytest.mark.thorough, **options)
 
 
+def first_of_each(cases: Iterable[tuple[object, ...]]) -> list[object]:
+    """Return cases of `parametrize`. Of those that begin with the same value, such as the variants of one flaw, only
+    `make test-all` runs more than the first."""
+    first_cases: dict[object, tuple[object, ...]] = {}
+    return [case if first_cases.setdefault(case[0], case) is case else thorough(*case) for case in cases]
+
+
 def sampled(seeds: Iterable[object], quick: int) -> list[object]:
     """Return seeds as cases of `parametrize`: the first `quick` for `make test`, and the others for `make test-slow`.
     This is only for random draws, where one is as good as another. A table of chosen cases is never split."""

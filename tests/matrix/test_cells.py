@@ -4,6 +4,7 @@ import pytest
 
 from checkers.results.verdict import Validity
 from nemesis.vocabulary import all_kinds
+from tests.examples import examples
 from tests.matrix.cells import Cell, Outcome, caught_alone, cell_of, cells_of
 from tests.matrix.model_flaws import model_flaws
 from tests.matrix.rewritten_faults import BY_USER, MILD_LINK
@@ -61,7 +62,7 @@ def test_each_kind_of_fault_has_either_a_column_or_a_reason():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("index", "step"), list(enumerate(harmless_steps())))
+@pytest.mark.parametrize(("index", "step"), list(enumerate(harmless_steps()))[:: examples(3, 1)])
 def test_each_step_hides_nothing_of_another_flaw(index, step, tmp_path):
     rows = list(model_flaws().values())
     ((_, cell),) = cells_of(rows[2 * index % len(rows)], [step], tmp_path)

@@ -19,6 +19,7 @@ from lab.errors import UnprovenError
 from lab.plan.planfile import tables_text
 from lab.stages.checking.options import RunOptions
 from lab.stages.operations.operator_actions import Operator
+from tests.examples import first_of_each
 from tests.model import application as flaws
 from tests.model.application import Shop
 from tests.model.assessed_programs import PROGRAMS, SOUND
@@ -142,7 +143,7 @@ CAREFUL = [
 ]
 
 
-@pytest.mark.parametrize(("flaw", "fields"), CARELESS, ids=str)
+@pytest.mark.parametrize(("flaw", "fields"), first_of_each(CARELESS), ids=str)
 def test_a_careless_consumer_loses_a_message_at_a_stop(tmp_path, flaw, fields):
     trial, moments = tried(tmp_path, flaw, **fields)
     assert (trial.verdict, doubts_of(trial)) == ("invalid", {"never-handled"}), (moments, trial.explanation)
@@ -150,7 +151,7 @@ def test_a_careless_consumer_loses_a_message_at_a_stop(tmp_path, flaw, fields):
         assert ("marked the message as done" in trial.explanation) == (flaw == flaws.MARKS_FIRST)
 
 
-@pytest.mark.parametrize(("flaw", "fields"), CAREFUL, ids=str)
+@pytest.mark.parametrize(("flaw", "fields"), first_of_each(CAREFUL), ids=str)
 def test_a_careful_consumer_passes_both_stops(tmp_path, flaw, fields):
     trial, moments = tried(tmp_path, flaw, resume_s=None, **fields)
     assert (trial.verdict, len(moments)) == ("valid", 2), (moments, trial.explanation)

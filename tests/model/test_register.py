@@ -90,13 +90,13 @@ def test_a_search_that_reaches_its_limit_leaves_the_run_unknown(tmp_path, monkey
 
 
 class SlowRegister:
-    """A model that accepts everything, and takes longer for one step than the test allows for all."""
+    """A model that accepts everything, and takes longer for a few steps than the test allows for all."""
 
     def init(self):
         return 0
 
     def step(self, state, op):
-        sum(range(500_000))
+        sum(range(50_000))
         return True, state + 1
 
 

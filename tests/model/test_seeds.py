@@ -10,7 +10,7 @@ from tests.examples import examples, sampled
 from tests.model.scenario import scenario_of
 from tests.model.trial import trial_of, trial_with
 
-SEEDS = examples(80, 300)
+SEEDS = examples(60, 300)
 SEEDS_OF_A_TEST = 20
 
 RARE_SEEDS = {
