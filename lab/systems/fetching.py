@@ -76,14 +76,14 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
             _obtain(needed)
     number = plan.cluster.java if plan.cluster.system == ROCKETMQ else 0
     if (number or plan.load.client == "java") and (fetches := _fetches.get()):
-        from lab.systems.toolchains.jdk import fetched_jdk, java_of, java_program
+        from lab.systems.toolchains.jdk import fetch_java, fetched_jdk, java_of, java_program
 
         if plan.load.client == "java" and not java_program("javac"):
             with _download("a JDK for the Java client", fetches):
                 fetched_jdk()
         if number and not java_of(number):
             with _download(f"Java {number}", fetches):
-                fetched_jdk(number)
+                fetch_java(number)
 
 
 def published_releases(system: str, like: str) -> list[str]:

@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from lab.errors import SetupError
 from lab.hosts.privileges import remedies
 from lab.permissions import OTHERS_WRITE, make_folders
 from lab.systems.downloads.downloading import cache_root
 from lab.systems.downloads.jvm_locale import locale_prefix
 from lab.systems.downloads.users_servers import checksum_of, own_version
-from lab.systems.toolchains.jdk import java_program
+from lab.systems.toolchains.jdk import java_of, java_program
 
 UNVERIFIED: Final = ("-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote")
 """A JVM starts a quarter sooner if it does not verify the bytecode of a release, whose checksums Maven has checked."""
@@ -37,12 +38,17 @@ class Release:
     version: str
     lib: Path
     is_users: bool = False  # it lies in a folder that the user has named, and may differ from the published one
-    chosen_java: str | None = None  # the path of the Java that the plan asks for
+    java_release: int = 0  # the one that the plan asks for
 
     @property
     def java(self) -> str:
-        """The path of the Java that runs its servers. Raises ReleaseMissing."""
-        return self.chosen_java or java()
+        """The path of the Java that runs its servers. Raises ReleaseMissing or SetupError."""
+        if not self.java_release:
+            return java()
+        if (chosen := java_of(self.java_release)) is None:
+            advice = "set JAVA_HOME to it, or carry out one `lab run` with internet access, which downloads it"
+            raise SetupError(f"cluster.java asks for Java {self.java_release}, which is missing: {advice}")
+        return chosen
 
     @property
     def checksum(self) -> str:

@@ -9,27 +9,33 @@ from typing import Final
 from lab.systems.toolchains.conda import fetched_tool, tool_folder
 
 RELEASE: Final = 17  # the oldest that runs every supported version of Kafka
-TOOL: Final = "java-{}"
+TOOL: Final = f"java-{RELEASE}"
 HOME: Final = "lib/jvm"
+_CHOSEN: Final = "openjdk-{}"
 
 
-def fetched_jdk(release: int = RELEASE) -> Path:
+def fetched_jdk() -> Path:
     """Return the folder with the lab's JDK and Maven, which is downloaded if it is missing. Raises SetupError."""
-    return fetched_tool(TOOL.format(release), [f"openjdk={release}", "maven=3.9"])
+    return fetched_tool(TOOL, [f"openjdk={RELEASE}", "maven=3.9"])
+
+
+def fetch_java(release: int) -> None:
+    """Download the Java that a plan asks for. `java_program` does not use it, so other plans keep theirs. Raises
+    SetupError."""
+    fetched_tool(_CHOSEN.format(release), [f"openjdk={release}"])
 
 
 def java_of(release: int) -> str | None:
     """Return the path of the java of exactly this release, on the machine or in the cache; None if there is none."""
-    own, fetched = machines_program("java"), tool_folder(TOOL.format(release)) / HOME / "bin/java"
-    if own and _release_of(own) == release:
-        return own
-    return str(fetched) if fetched.exists() else None
+    if (usual := java_program()) and _release_of(usual) == release:
+        return usual
+    return shutil.which("java", path=tool_folder(_CHOSEN.format(release)) / "bin")
 
 
 def java_program(name: str = "java") -> str | None:
     """Return the path of java or javac; None if there is none. Both are from the lab's JDK if that is in the cache and
     the machine has no JDK as new."""
-    fetched = tool_folder(TOOL.format(RELEASE)) / HOME / "bin" / name
+    fetched = tool_folder(TOOL) / HOME / "bin" / name
     if fetched.exists() and not (machines_program("javac") and _is_new_enough(machines_program("java"), RELEASE)):
         return str(fetched)
     return machines_program(name)

@@ -137,7 +137,9 @@ class ApacheRocketMQ(RocketMQProduct):
         return self._with_release(super().changed(replace(plan, versions=versions), change))
 
     def _release_versions(self, plan: Plan) -> dict[str, str]:
-        return {ROCKETMQ: release_of(plan).name}
+        release = release_of(plan)
+        _ = release.java  # a missing one is refused before the start
+        return {ROCKETMQ: release.name}
 
     def _with_release(self, plan: Plan) -> Plan:
         """Return the plan with the version of its release, if that is installed: the defaults of some settings depend

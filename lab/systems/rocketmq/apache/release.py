@@ -20,7 +20,7 @@ from lab.systems.toolchains.java_releases import UNVERIFIED as UNVERIFIED
 from lab.systems.toolchains.java_releases import Release as Release
 from lab.systems.toolchains.java_releases import ReleaseMissing as ReleaseMissing
 from lab.systems.toolchains.java_releases import java as java
-from lab.systems.toolchains.jdk import fetched_jdk, java_of, java_program
+from lab.systems.toolchains.jdk import fetched_jdk, java_program
 from lab.systems.toolchains.maven import COPY_GOAL as COPY_GOAL
 from lab.systems.toolchains.maven import copy_dependencies
 
@@ -79,14 +79,9 @@ def release_of(plan: Plan, part: str = "server") -> Release:
         usual = ENTRIES[ROCKETMQ].default_release
         raise PlanError(f"system rocketmq needs a version: --version {usual}, or the folder of an unpacked release")
     try:
-        found = release(plan.cluster.version, part)
+        return replace(release(plan.cluster.version, part), java_release=plan.cluster.java)
     except ReleaseMissing as missing:
         raise SetupError(missing.advice) from None
-    if not (number := plan.cluster.java):
-        return found
-    if (chosen := java_of(number)) is None:
-        raise SetupError(f"cluster.java = {number}: set JAVA_HOME to that Java, or let `lab run` download it")
-    return replace(found, chosen_java=chosen)
 
 
 def resolve(version: str, part: str) -> Release:

@@ -59,6 +59,8 @@ class OwnNodes(RocketMQProduct):
             yield Mistake(f"cluster.version = {version!r} is of system rocketmq: --system rocketmq", place, (SYSTEM,))
         elif version and plan.simulated:
             yield Mistake(f"cluster.version = {version!r}: a simulated run has no other code than the lab's", place)
+        if plan.cluster.java:
+            yield Mistake("cluster.java is for Apache's servers: --system rocketmq", ("cluster", "java"), (SYSTEM,))
         yield from super().mistakes(plan)
 
     def settings_review(self, plan: Plan) -> Review:

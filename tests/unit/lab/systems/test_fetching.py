@@ -105,7 +105,7 @@ def test_the_machines_jdk_is_used_if_it_is_new_enough(programs, release, is_used
     _ = script(programs / "javac")
     (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
     assert (jdk.has_java(8), jdk.has_java(17)) == (True, is_used)
-    fetched = script(conda.tool_folder("java-17") / jdk.HOME / "bin/java")
+    fetched = script(conda.tool_folder(jdk.TOOL) / jdk.HOME / "bin/java")
     assert jdk.java_program() == str(own if is_used else fetched)
 
 
@@ -113,19 +113,25 @@ def test_the_machines_jdk_is_used_if_it_is_new_enough(programs, release, is_used
 def test_a_plan_gets_exactly_its_java(programs, tmp_path, release, is_used):
     own = script(programs / "java")
     (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
-    script(tmp_path / "package" / jdk.HOME / "bin/java")
+    script(tmp_path / "package/bin/java")
     script(programs / "conda", f'case "$*" in *openjdk=17*) /bin/cp -r {tmp_path}/package "$4";; esac')
     for part in ("client", "server"):
         (cache_root() / "rocketmq/5.5.1" / part).mkdir(parents=True)
     plan = build_plan({"cluster": {"system": "rocketmq", "version": "5.5.1", "java": 17}}, "plan")
     if not is_used:
         with pytest.raises(SetupError, match="set JAVA_HOME"):
-            release_of(plan)
+            product_of(plan).with_versions(plan)
     with fetching(Silent()):
         fetch_missing(plan)
-    fetched = conda.tool_folder("java-17") / jdk.HOME / "bin/java"
+    fetched = conda.tool_folder("openjdk-17") / "bin/java"
     assert java_program(release_of(plan), "broker", tmp_path).argv[0] == str(own if is_used else fetched)
-    assert fetched.exists() != is_used
+    assert (fetched.exists(), jdk.java_program()) == (not is_used, str(own))
+
+
+@pytest.mark.parametrize("system", ["python", "kafka"])
+def test_other_servers_refuse_a_java(system):
+    result = CliRunner().invoke(main, ["run", "--system", system, "--set", "cluster.java=17", "--dry-run"])
+    assert (result.exit_code, "cluster.java" in result.stderr) == (2, True)
 
 
 @pytest.mark.parametrize(
