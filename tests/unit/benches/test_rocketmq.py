@@ -39,7 +39,7 @@ def test_a_side_that_could_not_be_measured_has_no_figure() -> None:
 def test_a_release_promises_what_ours_does(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A SYNC_MASTER of 5.x waits for its slave only when it is told to; one of 4.9 always does."""
     monkeypatch.setattr("benches.systems.translated", lambda release, kind, settings: dict(settings))
-    monkeypatch.setattr("lab.systems.rocketmq.apache.jvm_programs.java", lambda: "java")
+    monkeypatch.setattr("lab.systems.toolchains.java_releases.java_program", lambda name: name)
     for version, waits in (("5.3.3", True), ("4.9.7", False)):
         folder = tmp_path / version
         folder.mkdir()

@@ -117,7 +117,7 @@ def lab_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr("lab.cli.run_commands.enter_namespace", lambda: None)
-    monkeypatch.setattr("lab.systems.rocketmq.apache.release.java", lambda: "java")
+    monkeypatch.setattr("lab.systems.toolchains.java_releases.java_program", lambda name: name)
     Path("mine.py").write_text(IN_MEMORY)
 
     def run(tables: dict[str, Any], *options: str) -> Result:
