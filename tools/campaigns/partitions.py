@@ -55,7 +55,7 @@ COLUMNS: Final = {
             "--set registerNameServerPeriod=10000"
         ),
     ),
-    "dledger": ("RocketMQ DLedger", f"{_APACHE} --mode dledger --namesrvs 2"),
+    "dledger": ("RocketMQ DLedger", f"{_APACHE} --mode dledger --namesrvs 2 --jobs 1"),
     "kafka": ("Kafka", "--system kafka --version 4.4.0 --set min.insync.replicas=2"),
     "nats": ("NATS", "--system nats --version 2.15.3"),
     "rabbitmq": ("RabbitMQ", "--system rabbitmq --version 4.2.5"),
