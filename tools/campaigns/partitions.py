@@ -34,8 +34,7 @@ Without `--jobs 1`, the runs of a column share the CPUs, which can lengthen the 
 _TIMERS: Final = """\
 RocketMQ's producers refreshed their routes at once; Java's may need 30 s more. Valkey had the lab's
 `down-after-milliseconds=2000`, and [fails over later](#stalls) with its default. Kafka's brokers were also its
-controllers; with separate ones, a cut between the brokers need not cause a failover. In DLedger's *unknown* runs,
-two clusters overloaded the machine, and too many sends timed out without a fault."""
+controllers; with separate ones, a cut between the brokers need not cause a failover."""
 _APACHE: Final = (
     "--system rocketmq --version 5.5.1 --set timerWheelEnable=false --set load.poll_pause=100ms "
     "--set load.routing=pinned"
