@@ -61,13 +61,10 @@ def combined(first: TrialResult, second: TrialResult) -> TrialResult:
         return second
     if any(fault.id == LONE_LEADER for fault in recording.faults):
         return first if second.verdict == "valid" else second
-    if _has_run_out_of_work(recording):
-        reason = "the producer did not keep sending on a second cluster"
-    elif second.verdict == "valid":
-        reason = "no follower was ready for a failover"
-    else:
+    if not _has_run_out_of_work(recording):
         return second
-    note = ProgramFinding(NOT_TRIED, Severity.NOTE, f"Not tried: ignoring the send status, since {reason}.")
+    text = "Not tried: ignoring the send status, since the producer did not keep sending on a second cluster."
+    note = ProgramFinding(NOT_TRIED, Severity.NOTE, text)
     return replace(first, findings=[*first.findings, note])
 
 

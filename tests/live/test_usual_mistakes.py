@@ -207,6 +207,38 @@ def test_a_service_that_places_and_bills_is_stopped_at_its_work(tmp_path, is_fix
     assert done.returncode == (not is_fixed), done.stderr + done.stdout
 
 
+FORWARDS = """
+import itertools, os, sys, threading, time, redis
+server = redis.Redis.from_url(os.environ["REDIS_URL"], decode_responses=True)
+def place():
+    for order in itertools.count(time.time_ns()):
+        server.eval("redis.call('XADD', KEYS[1], '*', 'order', ARGV[1])", 1, "orders", order)
+        sys.stdout.write(f"placed {order}\\n")
+        time.sleep(0.05)
+threading.Thread(target=place, daemon=True).start()
+if not any(group["name"] == "billing" for group in server.xinfo_groups("orders")):
+    server.xgroup_create("orders", "billing", "0")
+for position in itertools.chain("0", itertools.repeat(">")):
+    for _, entries in server.xreadgroup("billing", "only", {"orders": position}, block=500):
+        for entry, fields in entries:
+            if "--fixed" not in sys.argv:
+                server.xack("orders", "billing", entry)
+            server.pipeline().xadd("invoices", fields).xack("orders", "billing", entry).execute()
+            sys.stdout.write(f"billed {fields['order']}\\n")
+"""
+
+
+@pytest.mark.parametrize("is_fixed", [pytest.param(False, marks=pytest.mark.thorough), True])
+def test_a_service_that_sends_by_a_script_is_stopped_at_its_send_to_another_topic(tmp_path, is_fixed):
+    server_or_skip("valkey")
+    options = ["--system", "valkey", "--event", "kill-consumer", "--topic", "orders"]
+    options += ["--acknowledged", r"placed (\S+)", "--handled", r"billed (\S+)"]
+    command = [sys.executable, "-m", "lab", "try", *options, "--", sys.executable, "-c", FORWARDS]
+    done = subprocess.run(command + ["--fixed"] * is_fixed, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert done.returncode == (not is_fixed), done.stderr + done.stdout
+    assert is_fixed or "written to the cluster" in " ".join(done.stdout.split())
+
+
 COUNTS_IDS = """
 import asyncio, contextlib, itertools, os, sys, uuid, nats
 async def main():

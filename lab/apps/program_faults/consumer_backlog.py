@@ -161,6 +161,11 @@ class ConsumerBacklog:
         self._read[record] += len(texts)
         return texts
 
+    def has_other_topics(self) -> bool:
+        """Return whether the cluster has a further topic of the application, to which a consumer may send."""
+        cluster = self._progress.cluster
+        return any(name != cluster.plan.load.topic for name in cluster.messages(self._progress.topic).other_topics())
+
     def is_sending(self) -> bool:
         """Return whether a producer still runs."""
         return not all(producer.ended for producer in self._progress.producers)

@@ -147,7 +147,8 @@ def _watched_work(backlog: ConsumerBacklog, began_ns: int) -> list[Work]:
     watched = consumer.order_writes(Report()).state.watched
     handlings = backlog.handlings_since(began_ns)
     sends = sum(len(one.times_ns) for one in watched if one.destination.sink is Sink.CLUSTER)
-    may_send = 2 * sends > 3 * len(handlings) * backlog.is_producer  # a producer has one send of its own for each key
+    own_sends = len(handlings) * backlog.is_producer  # or fewer, if it sends batches or by a script
+    may_send = 2 * sends > 3 * own_sends or (sends > 0 and backlog.has_other_topics())
     if consumer.is_consumer and consumer.handled.database:
         return [work_of_rows(may_send=may_send)]
     return possible_work(watched, handlings, consumer.handled_texts(WATCHED_KEYS), may_send=may_send)

@@ -37,6 +37,9 @@ from nemesis.effects import Effect
 from nemesis.fault import Action, Fault, FaultRun, Record, Verified
 
 POLL_S: Final = 0.02
+UNREADY_FOLLOWERS: Final = (
+    "no follower caught up for a further failover, so nothing shows whether the producer checks the send status"
+)
 
 
 class PlayedFaults(FaultRecorder):
@@ -154,6 +157,8 @@ class PlayedFaults(FaultRecorder):
         goes_on = self._own_nodes.may_need(fault.id) and await self._await_release(fault)
         if goes_on and fault.id == FOLLOWERS_AWAY:  # a follower that is still behind must not be promoted
             self._may_fail_over_again = await self._service.await_replicas(self._clock)
+            if not (self._may_fail_over_again or self._clock.stopped.is_set()):
+                self._failures.append(UNREADY_FOLLOWERS)
         is_alone = fault.id == ONLY + LONE_LEADER or (fault.id == LONE_LEADER and self._may_fail_over_again)
         if goes_on and is_alone:
             goes_on = await self._await_weak_answers()

@@ -299,7 +299,7 @@ class Messages:
         if answer.missing and not answer.created:
             if waited_s < answer.appears_s:
                 return False
-            raise UnprovenError(f"{reasons[0]}; there are {', '.join(self._others()) or 'none'}")
+            raise UnprovenError(f"{reasons[0]}; there are {', '.join(self.other_topics()) or 'none'}")
         if waited_s < (READ_S if answer.missing else max(READ_S, answer.patience_s)):
             return False
         if answer.missing and not answer.doubts:
@@ -326,7 +326,7 @@ class Messages:
         if present:
             absent = f"{len(missing)} of {len(acknowledged)} keys are not in {self.topic}"
         unreadable = ""
-        for topic in self._others():
+        for topic in self.other_topics():
             stored, reason = self._read_other(topic)
             if len(present) - len(stored.missing(present)) > len(present) / 2:
                 continue
@@ -349,7 +349,7 @@ class Messages:
                 return stored, reason
             time.sleep(POLL_S)
 
-    def _others(self) -> list[str]:
+    def other_topics(self) -> list[str]:
         """Return the topics of applications, without this one and without those of the system."""
         return self._ask(ListOtherTopics(self.topic)).names
 

@@ -107,8 +107,6 @@ def _status_omission(scope: TrialScope) -> Iterator[tuple[Omission, str]]:
         yield Omission.OTHER_CLUSTER, f"{mistake} does harm only where a master waits for its slave"
     elif claims.weak_answer_s and claims.successor != "by-hand":
         yield Omission.SETTING, f"{mistake}, since its fault needs a master and a slave without automatic failover"
-    elif claims.weak_answer_s and claims.replicas > 1:
-        yield Omission.SHORT_LIFE, f"{mistake}, since no follower was ready for a further failover"
 
 
 def untried_event(t_ns: int, omission: Omission, clause: str, command: str = "") -> Untried:

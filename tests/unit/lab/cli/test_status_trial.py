@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import itertools
 from types import SimpleNamespace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -18,6 +19,7 @@ from lab.apps.program_faults.fault_names import (
     PRODUCER_CRASH,
     PRODUCER_CUT,
 )
+from lab.apps.program_faults.played_faults import PlayedFaults
 from lab.apps.program_faults.weak_answers import provoke_weak_answers
 from lab.apps.programs.trial_result import Application, TrialResult
 from lab.cli.status_trial import combined, producer_alone
@@ -86,13 +88,22 @@ def ended(code):
         ("unknown", [AWAY, *ended(1)], "unknown", True),
         ("unknown", [Obstacle(t_ns=1, text="Ctrl-C", is_interruption=True)], "unknown", True),
         ("unknown", [], "valid", False),
-        ("valid", [fault_observation(fault(2, 3, PRODUCER_CUT))], "valid", False),
+        ("unknown", [fault_observation(fault(2, 3, PRODUCER_CUT))], "unknown", True),
         ("unknown", [AWAY, *ended(0)], "valid", False),
     ],
 )
 def test_only_a_producer_without_further_work_keeps_its_pass_untested(verdict, seen, expected, is_tried):
     result = combined(TrialResult("valid", ""), TrialResult(verdict, "", recording=recording(*seen)))
     assert (result.verdict, [one.kind for one in result.findings]) == (expected, [] if is_tried else [NOT_TRIED])
+
+
+@pytest.mark.parametrize("catches_up", [False, True])
+def test_a_follower_that_stays_behind_leaves_the_status_unproven(catches_up):
+    played = AsyncMock(_failures=[], _clock=Mock(stopped=asyncio.Event()), _own_nodes=Mock())
+    played._aimed = {FOLLOWERS_AWAY: Mock(kills_programs=False)}
+    played._service.await_replicas.return_value = catches_up
+    begins = asyncio.run(PlayedFaults._may_begin(played, Mock(id=FOLLOWERS_AWAY)))
+    assert (begins, len(played._failures)) == (catches_up, not catches_up)
 
 
 class LoneLeader:
