@@ -208,16 +208,16 @@ def test_a_service_that_places_and_bills_is_stopped_at_its_work(tmp_path, is_fix
 
 
 FORWARDS = """
-import itertools, os, sys, threading, time, redis
+import contextlib, itertools, os, sys, threading, time, redis
 server = redis.Redis.from_url(os.environ["REDIS_URL"], decode_responses=True)
 def place():
     for order in itertools.count(time.time_ns()):
         server.eval("redis.call('XADD', KEYS[1], '*', 'order', ARGV[1])", 1, "orders", order)
         sys.stdout.write(f"placed {order}\\n")
         time.sleep(0.05)
+with contextlib.suppress(redis.ResponseError):
+    server.xgroup_create("orders", "billing", "0", mkstream=True)
 threading.Thread(target=place, daemon=True).start()
-if not any(group["name"] == "billing" for group in server.xinfo_groups("orders")):
-    server.xgroup_create("orders", "billing", "0")
 for position in itertools.chain("0", itertools.repeat(">")):
     for _, entries in server.xreadgroup("billing", "only", {"orders": position}, block=500):
         for entry, fields in entries:

@@ -6,7 +6,7 @@ from unittest import mock
 
 import pytest
 
-from checkers.programs.observations import ConsumerStop, Moment
+from checkers.programs.observations import Awaited, ConsumerStop, Moment, Wait
 from checkers.results.verdict import Severity
 from lab.apps.background import trial as trial_module
 from lab.apps.background.trial import Application, checked_trial
@@ -302,6 +302,28 @@ def test_the_result_names_the_stop_and_the_order_of_events(tmp_path):
     (key,) = trial.figures.never_handled
     assert f"The crash of true-1 (crash-1) dropped {key}." in trial.explanation
     assert f"had committed {key}, and had not yet written to database." in trial.explanation
+
+
+def test_nobody_waits_for_the_last_buffer_of_a_consumer_that_has_lost_one(tmp_path, monkeypatch):
+    async def commit_and_buffer(programs, say, stop):
+        consumer = await programs._succeeding_consumer()
+        buffered = []
+        while not stop.is_set():
+            for delivery in await consumer.receive(0.1):
+                consumer.acknowledge(delivery)
+                buffered.append(delivery.receipt[1].message)
+            while len(buffered) >= 11:
+                for message in [buffered.pop(0) for _ in range(11)]:
+                    await programs._bill(message, say)
+
+    monkeypatch.setattr(flaws.Programs, "consume", commit_and_buffer)
+    trial, _ = tried(tmp_path, "", resume_s=None)
+    waits = [wait.awaited for wait in trial.recording.all(Wait)]
+    assert (trial.verdict, "The last stop" in trial.explanation, Awaited.ALL_KEYS in waits) == (
+        "invalid",
+        True,
+        False,
+    ), trial.explanation
 
 
 def test_a_proven_loss_ends_the_trial_without_the_wait_for_a_redelivery(tmp_path):

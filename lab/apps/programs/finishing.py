@@ -116,6 +116,7 @@ class _Ending:
         self._consumers = running.consumers
         self._show = show
         self._messages = cluster.messages(self._flow.topic, key=running.key)
+        self._progress = Progress(cluster, self._flow.topic, running.key, running.producers, running.consumers)
         cluster.recording.confirm_databases("acknowledged", running.producers)
         self._lines = cluster.recording.so_far().judged_producer(self._flow.producers).acknowledged
         outputs = [producer.acknowledged for producer in running.producers]
@@ -154,7 +155,7 @@ class _Ending:
             return
         stored = self._messages.last_stored
         keys = stored.single_keys(printed.counts, consumers)
-        given_up = {*self._lost, *self._running.seemed_lost}
+        given_up = {*self._lost, *self._running.seemed_lost, *self._committed_beside_loss()}
         awaited = self._keys_to_handle(key for key in keys if key not in given_up)
         repeated = {} if self._lost else stored.repeated(keys, removes=self._messages.is_never_complete)
         for share in shares_of(awaited, consumers, memberships, stored):
@@ -162,6 +163,13 @@ class _Ending:
         compete = self._messages.is_never_complete
         lacking = partial(keys_lacking_in_unknown_groups, awaited, consumers, memberships, stored, compete=compete)
         await_unknown_groups(lacking, consumers, min(self._running.return_s, handle_s))
+
+    def _committed_beside_loss(self) -> set[str]:
+        """Return the unhandled keys that the consumers have committed, if they have lost one of those already."""
+        if not (seemed_lost := self._running.seemed_lost):
+            return set()
+        committed = {key for standing in self._progress.standings() for key in standing.given_up()}
+        return set() if committed.isdisjoint(seemed_lost) else committed
 
     def _keys_to_handle(self, keys: Iterable[str]) -> list[str]:
         so_far = self._cluster.recording.so_far()
@@ -230,8 +238,7 @@ class _Ending:
         producers = self._running.producers
         for program in dict.fromkeys([*producers, *self._consumers]):
             yield from program.pattern_doubts()
-        progress = Progress(self._cluster, self._flow.topic, self._running.key, producers, self._consumers)
-        if len(producers) == 1 and (keys := progress.await_new_key(0)):
+        if len(producers) == 1 and (keys := self._progress.await_new_key(0)):
             yield (
                 f"none of the keys that {producers[0].name} has reported since its restart has arrived "
                 f"({keys_text(keys)}): if ids for deduplication come from a counter that starts again, the new "
