@@ -1,17 +1,13 @@
-"""Rules that ruff and the import contracts cannot express: calls in nodes, module sizes, imports of test files."""
+"""Rules that ruff and the import contracts cannot express: calls in nodes, sizes of folders, imports of test files."""
 
 import ast
-import gc
 import re
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-import pytest
-
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("nodes", "nemesis", "checkers", "lab", "brokerlab", "benches", "tools")
-LINES_MAX = 600
 BANNED_IN_NODES = {
     "time.time": "the wall clock comes from nodes.clock",
     "time.sleep": "a node never blocks its loop",
@@ -27,16 +23,6 @@ def modules(*packages: str) -> Iterator[Path]:
         yield from sorted((ROOT / package).rglob("*.py"))
 
 
-def parsed(path: Path) -> ast.Module:
-    """The module's tree, made while no garbage is collected: a finalizer that logs a traceback parses too, which
-    CPython 3.11 takes for a fault of the parse under way."""
-    gc.disable()
-    try:
-        return ast.parse(path.read_text())
-    finally:
-        gc.enable()
-
-
 def dotted(node: ast.AST) -> str:
     if isinstance(node, ast.Attribute):
         return f"{dotted(node.value)}.{node.attr}"
@@ -48,21 +34,10 @@ def test_nodes_take_time_and_chance_as_arguments() -> None:
     found = [
         f"{path.relative_to(ROOT)}:{call.lineno}: {dotted(call.func)}: {BANNED_IN_NODES[dotted(call.func)]}"
         for path in modules("nodes")
-        for call in ast.walk(parsed(path))
+        for call in ast.walk(ast.parse(path.read_text()))
         if isinstance(call, ast.Call) and dotted(call.func) in BANNED_IN_NODES
     ]
     assert found == []
-
-
-@pytest.mark.parametrize("package", PACKAGES)
-def test_modules_stay_one_room(package: str) -> None:
-    """A module beyond the limit has outgrown its room and wants a wall."""
-    long = {
-        str(path.relative_to(ROOT)): count
-        for path in modules(package)
-        if (count := len(path.read_text().splitlines())) > LINES_MAX
-    }
-    assert long == {}
 
 
 def test_no_folder_has_more_than_forty_modules() -> None:

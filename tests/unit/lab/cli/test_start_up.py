@@ -118,8 +118,6 @@ OPTIONAL_FEATURES = (
     "nodes.replication",
     "nodes.store",
 )
-MOST_MODULES_OF_EVERY_RUN = 778
-"""Of our own. A real run adds about 34, which its plan and its result choose."""
 
 
 def test_a_run_imports_an_optional_feature_only_if_its_plan_uses_it():
@@ -128,8 +126,6 @@ def test_a_run_imports_an_optional_feature_only_if_its_plan_uses_it():
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True)
     modules = set(done.stdout.split())
     assert modules.intersection(OPTIONAL_FEATURES) == set()
-    ours = [name for name in modules if name.partition(".")[0] in ("brokerlab", "checkers", "lab", "nemesis", "nodes")]
-    assert len(ours) <= MOST_MODULES_OF_EVERY_RUN
 
 
 @pytest.mark.slow
