@@ -11,6 +11,7 @@ from typing import Final
 
 import numpy as np
 import psutil
+lazy from playwright.sync_api import sync_playwright
 
 from benches import generated_histories
 from benches.bench import Bench, Session
@@ -47,8 +48,6 @@ def _processor_times() -> dict[int, float]:
 
 def seconds_to_open(program: str, path: Path) -> float:
     """Return the CPU time of all of a running Chromium from a page's address until its history is drawn."""
-    from playwright.sync_api import sync_playwright  # only this benchmark needs it
-
     openings = []
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=program, args=list(QUIET))

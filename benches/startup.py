@@ -11,14 +11,14 @@ from pathlib import Path
 import click
 import psutil
 
+lazy from lab.plan.mistakes import Source
+lazy from lab.run import run_plan
+lazy from lab.stages.checking.checked_plan import check_tables
+
 
 def main(folder: Path) -> None:
     """Run the demo's topology for the shortest load, and print the time of the first acknowledged message."""
     began = time.monotonic() - (time.time() - psutil.Process().create_time())
-    from lab.plan.mistakes import Source
-    from lab.run import run_plan
-    from lab.stages.checking.checked_plan import check_tables
-
     checked = check_tables(
         {
             "name": "startup",

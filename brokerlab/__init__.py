@@ -15,31 +15,28 @@ r"""Do messages survive a failover? A lab of RocketMQ brokers with injected faul
 The names of ``__all__`` are the stable interface. They are imported at their first use.
 """
 
-import importlib
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from brokerlab.neighbours import check_not_shadowed
-
-if TYPE_CHECKING:
-    from checkers import History, Model, check
-    from checkers.results.verdict import Verdict
-    from lab.advice.assessment.assess import assess
-    from lab.advice.assessment.result import Assessment
-    from lab.apps.background.cluster import Cluster, Fault, cluster
-    from lab.apps.background.differences import CompatibilityWarning
-    from lab.apps.programs.messages import Lost, Messages
-    from lab.apps.programs.program import Program
-    from lab.batch.process import run
-    from lab.errors import LabError, PlanError, ProgramError, SetupError, UnprovenError
-    from nodes.client.admin import AdminClient
-    from nodes.client.client import Client
-    from nodes.client.config import ClientConfig
-    from nodes.client.consumer_config import ConsumeResult, PushConfig, StartFrom
-    from nodes.client.messages import Message
-    from nodes.client.producer import Producer
-    from nodes.client.pull_consumer import PullConsumer
-    from nodes.client.push_consumer import PushConsumer
-    from nodes.client.results import SendFailed, SendResult, SendStatus
+lazy from checkers import History, Model, check
+lazy from checkers.results.verdict import Verdict
+lazy from lab.advice.assessment.assess import assess
+lazy from lab.advice.assessment.result import Assessment
+lazy from lab.apps.background.cluster import Cluster, Fault, cluster
+lazy from lab.apps.background.differences import CompatibilityWarning
+lazy from lab.apps.programs.messages import Lost, Messages
+lazy from lab.apps.programs.program import Program
+lazy from lab.batch.process import run
+lazy from lab.errors import LabError, PlanError, ProgramError, SetupError, UnprovenError
+lazy from nodes.client.admin import AdminClient
+lazy from nodes.client.client import Client
+lazy from nodes.client.config import ClientConfig
+lazy from nodes.client.consumer_config import ConsumeResult, PushConfig, StartFrom
+lazy from nodes.client.messages import Message
+lazy from nodes.client.producer import Producer
+lazy from nodes.client.pull_consumer import PullConsumer
+lazy from nodes.client.push_consumer import PushConsumer
+lazy from nodes.client.results import SendFailed, SendResult, SendStatus
 
 __all__ = [
     "AdminClient",
@@ -76,35 +73,15 @@ __all__ = [
     "run",
 ]
 
-_MODULES: Final = {
-    "checkers": "History Model check",
-    "checkers.results.verdict": "Verdict",
-    "lab.advice.assessment.assess": "assess",
-    "lab.advice.assessment.result": "Assessment",
-    "lab.batch.process": "run",
-    "lab.errors": "LabError PlanError ProgramError SetupError UnprovenError",
-    "lab.apps.background.cluster": "Cluster Fault cluster",
-    "lab.apps.background.differences": "CompatibilityWarning",
-    "lab.apps.programs.messages": "Lost Messages",
-    "lab.apps.programs.program": "Program",
-    "nodes.client.admin": "AdminClient",
-    "nodes.client.client": "Client",
-    "nodes.client.config": "ClientConfig",
-    "nodes.client.consumer_config": "ConsumeResult PushConfig StartFrom",
-    "nodes.client.messages": "Message",
-    "nodes.client.producer": "Producer",
-    "nodes.client.pull_consumer": "PullConsumer",
-    "nodes.client.push_consumer": "PushConsumer",
-    "nodes.client.results": "SendFailed SendResult SendStatus",
-}
+_LAZY_IMPORTS: Final = {name: globals().pop(name) for name in __all__}
+"""Taken out of the module, so that a project's own `lab` or `nodes` is noticed before one of them is resolved."""
 
 
 def __getattr__(name: str) -> Any:
-    module = next((module for module, names in _MODULES.items() if name in names.split()), None)
-    if module is None:
+    if name not in _LAZY_IMPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     check_not_shadowed()
-    return getattr(importlib.import_module(module), name)
+    return _LAZY_IMPORTS[name].resolve()
 
 
 def __dir__() -> list[str]:

@@ -16,25 +16,21 @@ own programs, `linearizability` histories of any system, and `log_comparison` th
 that. `export` has a row for each message.
 """
 
-from importlib import import_module
-from typing import TYPE_CHECKING, Any
-
-if TYPE_CHECKING:
-    from checkers.api import (
-        Budget,
-        Decision,
-        FormatError,
-        History,
-        HistoryError,
-        Minimal,
-        Model,
-        Operation,
-        minimal,
-        picture_of,
-        witness_operations,
-    )
-    from checkers.judging.run_logs import check, write_report
-    from checkers.linearizability.models import NAMES as MODELS
+lazy from checkers.api import (
+    Budget,
+    Decision,
+    FormatError,
+    History,
+    HistoryError,
+    Minimal,
+    Model,
+    Operation,
+    minimal,
+    picture_of,
+    witness_operations,
+)
+lazy from checkers.judging.run_logs import check, write_report
+lazy from checkers.linearizability.models import NAMES as MODELS
 
 __all__ = [
     "MODELS",
@@ -52,16 +48,3 @@ __all__ = [
     "witness_operations",
     "write_report",
 ]
-
-
-def __getattr__(name: str) -> Any:
-    if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    if name == "MODELS":
-        return import_module("checkers.linearizability.models").NAMES
-    module = "checkers.judging.run_logs" if name in ("check", "write_report") else "checkers.api"
-    return getattr(import_module(module), name)
-
-
-def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__})

@@ -79,6 +79,11 @@ from checkers.linearizability.refusals import mark_refused_operations
 from checkers.linearizability.subhistory import hashable
 from checkers.linearizability.vacuous import unknown_if_vacuous
 from checkers.results.verdict import Validity
+lazy from checkers.linearizability import picture
+lazy from checkers.linearizability.formats.fields import Fields
+lazy from checkers.linearizability.formats.lab_calls import model_by_key
+lazy from checkers.linearizability.formats.read import Options, for_engine, read_operations
+lazy from checkers.linearizability.minimize import minimize
 
 BUDGET: Final = Budget()
 NOTHING: Final = "no operation of a client is in it, and of nothing nothing is known"
@@ -129,10 +134,6 @@ class History:
         file). `keyed` says whether values are `[key, value]`, `skip` names operations that change nothing, and `assume`
         resolves ambiguities of the file. Raises `FormatError` with the line, `FieldsError` and `OSError`.
         """
-        # A run judges operations that it has made, and needs none of the readers.
-        from checkers.linearizability.formats.fields import Fields
-        from checkers.linearizability.formats.read import Options, read_operations
-
         if isinstance(model, str) and model not in NAMES:
             raise HistoryError(f"unknown model {model!r}; there are {', '.join(NAMES)}, or a class of your own")
         options = Options(
@@ -256,8 +257,6 @@ class History:
 
     def _interpreted(self, interpretation: Interpretation, model: ModelLike | None = None) -> History:
         """Return the history under an interpretation; with a model, in columns where that is faster."""
-        from checkers.linearizability.formats.read import for_engine
-
         assert self._open is not None
         name = model if isinstance(model, str) else None
         operations, encoded, parts = for_engine(self._open.operations(interpretation), name)
@@ -298,8 +297,6 @@ def judged_as(history: History, model: ModelLike) -> ModelLike:
     In a run of the lab, a user's model judges each key separately.
     """
     if history.format == "lab":
-        from checkers.linearizability.formats.lab_calls import model_by_key  # only runs need its many imports
-
         model = model_by_key(model)
     return "multi-register" if model == "kv" and len(history) and history.operations[0].f == "txn" else model
 
@@ -422,8 +419,6 @@ def minimal(
     It shows the same kind of anomaly as the first witness of the complete history. `decision` is the result of `check`
     with the same arguments; without it the history is judged first. Raises ValueError if the history is not invalid.
     """
-    from checkers.linearizability.minimize import minimize
-
     model = model() if isinstance(model, type) else model
     complete = loaded_history(history, model, init)
     model = judged_as(complete, model)
@@ -490,8 +485,6 @@ def _answers(operations: Iterable[Operation]) -> set[Hashable]:
 
 def picture_of(operations: Iterable[Operation], title: str, *, proof: Iterable[Operation] = ()) -> str:
     """Return operations as an SVG time diagram, those of `proof` in red. Everything from a history is escaped."""
-    from checkers.linearizability import picture
-
     return picture.svg(picture.diagram(list(operations), list(proof)), title)
 
 

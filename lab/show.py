@@ -8,6 +8,10 @@ from collections.abc import Callable, Sequence
 from typing import Protocol, TextIO
 
 import click
+lazy from rich.console import Console, Group
+lazy from rich.markup import escape
+lazy from rich.status import Status
+lazy from rich.text import Text
 
 from nodes.terminal import unprotected, visible
 
@@ -108,9 +112,6 @@ class Live:
     """Keeps a live status line below the lines that stay (with the library rich)."""
 
     def __init__(self) -> None:
-        from rich.console import Console
-        from rich.status import Status
-
         self._console = Console(file=unprotected(sys.stderr), highlight=False)
         self._status = Status("starting", console=self._console)
         self._status.start()
@@ -120,16 +121,11 @@ class Live:
 
     def line(self, text: str) -> None:
         """Print one line above the live line."""
-        from rich.markup import escape
-
         with contextlib.suppress(OSError):  # the terminal was closed, and its SIGHUP has not arrived yet
             self._console.print(f"[dim]{self._now() - self._start:6.1f} s[/dim]  {escape(_continued(text))}")
 
     def progress(self, text: str, table: Sequence[str] = ()) -> None:
         """Replace the live line, and the lines of the table below it. After `close`, this brings the line back."""
-        from rich.console import Group
-        from rich.text import Text
-
         now = f"{self._now() - self._start:6.1f} s  {visible(text)}"
         lines = [now, *(f"{'':10}{visible(row)}" for row in table)]
         self._status.update(Group(*(Text(line, no_wrap=True, overflow="ellipsis") for line in lines)))

@@ -3,7 +3,8 @@
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
+lazy import random
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
@@ -14,11 +15,7 @@ from nemesis.parsing.request import FaultSpec, Request, names_in
 from nemesis.targets import THAT_NODE, resolve
 from nemesis.waiting import roles_for
 from nemesis.world import Role, RoleReport
-
-if TYPE_CHECKING:
-    import random
-
-    from nemesis.world import World
+lazy from nemesis.world import World
 
 TARGET_HOST: Final = "target"
 """As the host of a command: that of its target node."""

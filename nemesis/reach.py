@@ -2,7 +2,8 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Final, Protocol, runtime_checkable
+from typing import Final, Protocol, runtime_checkable
+lazy import random
 
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault, FaultError
@@ -12,9 +13,6 @@ from nemesis.timing.log_pattern import without_pattern
 from nemesis.timing.moments import AtMoment
 from nemesis.vocabulary import effects_of
 from nemesis.world import Role, RoleReport
-
-if TYPE_CHECKING:
-    import random
 
 FOR_FOLLOWERS: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP)
 BROKER_ONLY_EFFECTS: Final = (*FOR_FOLLOWERS, Effect.CORRUPTS_STORE, Effect.REMOVES_MEMBER)

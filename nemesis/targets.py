@@ -16,7 +16,7 @@ import contextlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+lazy import random
 
 from nemesis.fault import MissedError
 from nemesis.recorded_choices import draw_as_recorded
@@ -31,10 +31,6 @@ from nemesis.target_words import TARGETS as TARGETS
 from nemesis.target_words import THAT_NODE as THAT_NODE
 from nemesis.timing.log_pattern import without_pattern
 from nemesis.world import Moment, Part, Role, RoleReport
-
-if TYPE_CHECKING:
-    import random
-
 
 ROLE_WORDS = {target.word: target.role for target in TARGETS if target.role is not None and target.share is None}
 """Singular: one of them, at random. With an s: all of them."""

@@ -5,6 +5,10 @@ from argparse import ArgumentParser, ArgumentTypeError
 from collections.abc import Sequence
 from pathlib import Path
 
+lazy from nodes.commands.proxy import run_proxy
+lazy from nodes.commands.run_node import EXIT_CONFIG, refuse_optimised, run_broker, run_namesrv
+lazy from nodes.terminal import protect_terminals
+
 
 def setting(text: str) -> tuple[str, str]:
     """The key and the value of an argument `key=value`. Raises ArgumentTypeError."""
@@ -37,17 +41,11 @@ def parser() -> ArgumentParser:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the node that the command line names. Returns the exit code."""
-    from nodes.terminal import protect_terminals
-
     protect_terminals()
     parsed = parser().parse_args(arguments)
-    from nodes.commands.run_node import EXIT_CONFIG, refuse_optimised, run_broker, run_namesrv
-
     if refuse_optimised():
         return EXIT_CONFIG
     if parsed.program == "proxy":
-        from nodes.commands.proxy import run_proxy
-
         return run_proxy(
             parsed.config, dict(parsed.settings), log_path=parsed.log, name=parsed.name, ready=lambda _: None
         )

@@ -7,6 +7,7 @@ nor `signal.pidfd_send_signal`, whatever kernel it runs on. The system calls are
 import os
 import signal
 from typing import Final
+lazy import ctypes
 
 __all__ = ["open_pidfd", "send_signal"]
 
@@ -30,8 +31,6 @@ def send_signal(pidfd: int, number: int) -> None:
 
 
 def _system_call(*arguments: int) -> int:
-    import ctypes  # imported late, since most builds do not need it
-
     result = int(ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, arguments)))
     if result < 0:
         raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))

@@ -14,6 +14,7 @@ from checkers.linearizability.encoding import comparable, is_pending, return_tim
 from checkers.linearizability.findings import REVISION_ANOMALIES
 from checkers.linearizability.operations import Operation, Operations
 from checkers.linearizability.sentences import operation_text
+lazy from checkers.counter_examples import cycles
 
 WORDS_MAX: Final = 30
 SEARCHED: Final = ("not linearizable", "no-order")
@@ -130,8 +131,6 @@ def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     if anomaly in REVISION_ANOMALIES:  # the operations do not show their revisions
         return
     if cycle or anomaly == "lost-update":
-        from checkers.counter_examples import cycles
-
         yield from cycles.describe(anomaly, proof, cycle) if cycle else cycles.describe_lost_update(proof)
     elif model is not None and evidence.conflict is not None:
         yield from register_anomalies.describe(model, evidence.conflict)

@@ -80,6 +80,8 @@ from checkers.results.summary import Cause, Way
 from checkers.results.verdict import Record, Severity, Validity, excuses_of, is_open, names_of_undecided
 from checkers.text.formatting import at, joined, listed, many, sentence
 from checkers.text.passwords import MASK
+lazy from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
+lazy from checkers.explanation.undecided import deciding_changes, is_covered_by_unknown_reasons, unknown_reasons
 
 LOSSES_EXPLAINED: Final = 3
 """How many losses are explained in sentences; the report shows the others."""
@@ -221,8 +223,6 @@ def _explain_calls(
     folder: Path | None,
 ) -> Explanation:
     """Explain the verdict on a workload without messages."""
-    from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
-
     reasons = []
     for record in records:
         reasons += [(record, reason) for reason in record.typed_reasons if reason.finding != NOT_LINEARIZABLE]
@@ -266,8 +266,6 @@ def _sentences_of_checks(
 ) -> Iterator[Sentence | str]:
     """Yield the `reasons` that no other sentence explains. Beside a violation, undecided checks are only named."""
     if valid is Validity.UNKNOWN:
-        from checkers.explanation.undecided import is_covered_by_unknown_reasons, unknown_reasons
-
         yield from unknown_reasons(facts, records, missing)
         for record, reason in reasons:
             if not is_covered_by_unknown_reasons(facts, record, reason):
@@ -337,8 +335,6 @@ def _deciding_command(facts: Facts, records: Sequence[Record], valid: Validity, 
     meta = facts.history.meta
     if valid is not Validity.UNKNOWN:
         return ()
-    from checkers.explanation.undecided import deciding_changes
-
     if not (changes := deciding_changes(facts, records)):
         return ()
     command = changed_command(command_with(meta, Remedy(), folder) or "", meta, changes)

@@ -14,6 +14,7 @@ from checkers.history.calls import CALL, is_of_load, is_rejection
 from checkers.history.columns import FAIL, NEVER, OK, TYPES, History, Int
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.programs.result import NEVER_HANDLED, STILL_PENDING
+lazy from checkers.facts.program_keys import program_keys
 
 BLOCK_ROWS: Final = 4096
 _OUTCOMES: Final = {OK: "ok", FAIL: "failed"}
@@ -152,8 +153,6 @@ class MessageRows(Sequence[MessageRow]):
     def _add_handlings(self) -> bool:
         """Count each key that a user's program has reported as handled as a delivery, and note the unhandled ones.
         Return whether any program could handle keys."""
-        from checkers.facts.program_keys import program_keys  # every run loads this module, and few have programs
-
         observed = program_keys(self._facts)
         for key, message in zip(observed.keys, self._facts.history.sends.value.tolist(), strict=True):
             self._deliveries_by_message[message] = len(key.handlings)

@@ -4,13 +4,11 @@ Judging a stored history again gives the same verdict, since no check uses a clo
 depends on the machine, and whether a search exceeds its budget, which makes its check unknown.
 """
 
-from __future__ import annotations  # so that `inspect.signature` works without the import of users' checks
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial, reduce
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from checkers.check_budget import DEFAULT_BUDGET, Budget, record_within_budget
 from checkers.check_catalogue import CHECKERS as CHECKERS
@@ -31,9 +29,7 @@ from checkers.judging.server_evidence import with_server_evidence
 from checkers.node_logs.traces import Recognizer
 from checkers.results.verdict import CRASHED_EXPLANATION, Record, Validity, Verdict
 from checkers.text.formatting import crash_text
-
-if TYPE_CHECKING:
-    from checkers.export.user_checks import UserCheck
+lazy from checkers.export.user_checks import UserCheck, user_records
 
 UNPROMISED_SERVICE: Final = Checker(
     name=progress_with_quorum.NAME,
@@ -164,8 +160,6 @@ def judge(
         progress(f"check {number} of {len(selected)}: {checker.title}")
         records.append(run_checker(checker, facts, budget))
     if user_checks or any(map(is_check_file, facts.history.meta.required)):
-        from checkers.export.user_checks import user_records
-
         records += user_records(facts, user_checks or {}, budget)
     records = list({record.checker: record for record in (*records, *stored)}.values())
     verdict = compose(facts, records, folder, recognize)

@@ -11,6 +11,12 @@ from checkers.declarations.check_names import CheckCode
 from checkers.linearizability.decision import DEFAULT, Budget, Decision, Delivery, Engine, Level, NullRead
 from checkers.results.linearizability_result import NO, UNKNOWN
 from checkers.results.verdict import Validity
+lazy from checkers.counter_examples.checked import CheckedHistory
+lazy from checkers.counter_examples.counter_example import counter_example
+lazy from checkers.history.builder import load_history
+lazy from checkers.judging.judgement import judge
+lazy from checkers.report.history_page.page import render_page
+lazy from checkers.safe_files import replace_file
 
 
 def check(
@@ -48,11 +54,6 @@ def write_report(history: HistoryLike, model: ModelLike, path: str | os.PathLike
 
     The history, the model and the `options` are those of `check`, which also says what is raised.
     """
-    from checkers.counter_examples.checked import CheckedHistory  # imported late, since `check` does without them
-    from checkers.counter_examples.counter_example import counter_example
-    from checkers.report.history_page.page import render_page
-    from checkers.safe_files import replace_file
-
     model = model() if isinstance(model, type) else model
     loaded = api.loaded_history(history, model, options.get("init"))
     checked = CheckedHistory(loaded, model, check(loaded, model, **options), options)
@@ -65,9 +66,6 @@ def _with_answer_of_run(decision: Decision, path: Path) -> Decision:
 
     That line also knows what no operation shows, such as an incomplete final read.
     """
-    from checkers.history.builder import load_history  # imported late, since other formats do without them
-    from checkers.judging.judgement import judge
-
     path = path.resolve()
     if path.name != "history.jsonl.zst" or not path.is_file():  # a pipe can be read only once
         return decision

@@ -23,6 +23,16 @@ from checkers.linearizability.encoding import encode_model
 from checkers.linearizability.models import NAMES, TRANSACTIONS, model_mistakes
 from checkers.linearizability.operations import HistoryError, Operation, Operations
 from checkers.text.formatting import spelling_hint
+lazy from checkers.linearizability import grow_set, specifications
+lazy from checkers.linearizability.bank import BankChecker
+lazy from checkers.linearizability.counters import CounterChecker
+lazy from checkers.linearizability.multi_register import MultiRegisterChecker
+lazy from checkers.linearizability.queue_checker import QueueChecker
+lazy from checkers.linearizability.register_checker import RegisterChecker
+lazy from checkers.linearizability.search import search_columns
+lazy from checkers.linearizability.searched_models import KvAppendChecker, UserModelChecker
+lazy from checkers.linearizability.set_full import SetFullChecker
+lazy from checkers.linearizability.transactions import checkers
 
 QUEUES: Final = ("fifo-queue", "total-queue")
 """The models whose operations are deliveries, so that a delivery contract may be given."""
@@ -73,8 +83,6 @@ def _checker_of(model: str | Any) -> HistoryChecker:
         raise HistoryError(f"unknown model {model!r}{hint} There are {', '.join(NAMES)}, and classes of your own")
     if mistakes := [*model_mistakes(model)]:
         raise HistoryError(f"{type(model).__name__} is not a model: {'; '.join(mistakes)}")
-    from checkers.linearizability.searched_models import UserModelChecker
-
     return UserModelChecker(model)
 
 
@@ -84,39 +92,23 @@ def _built_in_checker(model: str) -> HistoryChecker:
     Only that checker's module is imported: importing all of them takes longer than deciding most histories.
     """
     if model in QUEUES:
-        from checkers.linearizability.queue_checker import QueueChecker
-
         return QueueChecker(ordered=model == "fifo-queue")
     if model == "append-log":
         return LogChecker()
     if model == "set":
         return SetChecker()
     if model == "kv-append":
-        from checkers.linearizability.searched_models import KvAppendChecker
-
         return KvAppendChecker()
     if model == "multi-register":
-        from checkers.linearizability.multi_register import MultiRegisterChecker
-
         return MultiRegisterChecker()
     if model == "bank":
-        from checkers.linearizability.bank import BankChecker
-
         return BankChecker()
     if model == "counter":
-        from checkers.linearizability.counters import CounterChecker
-
         return CounterChecker()
     if model in TRANSACTIONS:
-        from checkers.linearizability.transactions import checkers
-
         return checkers.ListAppendChecker() if model == "list-append" else checkers.RwRegisterChecker()
     if model == "set-full":
-        from checkers.linearizability.set_full import SetFullChecker
-
         return SetFullChecker()
-    from checkers.linearizability.register_checker import RegisterChecker
-
     return RegisterChecker(model)
 
 
@@ -150,8 +142,6 @@ class SetChecker:
 
     def decide(self, operations: Operations | Sequence[Operation], options: Options) -> Decision:
         """Decide by the chain that the reads must form."""
-        from checkers.linearizability import grow_set
-
         ops = encode_model(self.name, operations, options.init)
         history = grow_set.sweep(ops)
         return linear_time_decision(
@@ -189,9 +179,6 @@ class LogChecker:
             counts = {} if ambiguous else nonzero_counts(logs.CLASSES, numbers[: len(logs.CLASSES)])
             filled = 0 if ambiguous else numbers[-1]
         if ambiguous:
-            from checkers.linearizability import specifications
-            from checkers.linearizability.search import search_columns
-
             why = "the place of some append is ambiguous: its offset is unknown and its value not unique"
             return search_columns(self.name, ops, specifications.log, (), options.budget, options.engine, why)
         return linear_time_decision(

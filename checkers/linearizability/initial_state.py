@@ -14,6 +14,8 @@ from checkers.linearizability.operations import NEVER, LazyOperations, Operation
 from checkers.linearizability.partitions import partition_by_key
 from checkers.linearizability.subhistory import hashable
 from checkers.results.verdict import Validity, worst
+lazy from checkers.linearizability import initial_registers
+lazy from checkers.linearizability.transactions.transaction import original_value
 
 REGISTERS: Final = ("cas-register", "kv", "register")
 TRANSACTIONS: Final = ("list-append", "multi-register", "rw-register")
@@ -257,9 +259,6 @@ def _with_searched_initial_state(
 ) -> Decision:
     """Return the decision about transactions on registers: invalid only if it is under every initial state, or if a
     value first appears with a failed write and is then read."""
-    # These modules load the graph library, which other models do not need.
-    from checkers.linearizability import initial_registers
-    from checkers.linearizability.transactions.transaction import original_value
 
     def as_option(state: initial_registers.State) -> dict[Any, Any]:
         return {

@@ -2,7 +2,6 @@
 
 import heapq
 from collections.abc import Iterable, Sequence
-from typing import TYPE_CHECKING
 
 import numpy as np
 
@@ -10,10 +9,8 @@ from checkers.linearizability.logs import Log
 from checkers.linearizability.operations import NEVER, Code, Int, Mask, Operations
 from checkers.linearizability.queues import Queue
 from checkers.linearizability.sentences import rank
-
-if TYPE_CHECKING:
-    from checkers.linearizability.grow_set import SetHistory
-    from checkers.linearizability.zones import Zones
+lazy from checkers.linearizability.grow_set import SetHistory
+lazy from checkers.linearizability.zones import Zones
 
 
 def _order_by_level(ops: Operations, levels: dict[int, int], reads: dict[int, int], leads: Mask) -> tuple[int, ...]:

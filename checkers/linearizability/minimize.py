@@ -32,6 +32,9 @@ from checkers.linearizability.models import TRANSACTIONS
 from checkers.linearizability.operations import Operation
 from checkers.linearizability.register_values import NOTHING, found, writers
 from checkers.linearizability.subhistory import as_pending, hashable, prefix_until
+lazy from checkers.linearizability.bank import totals_differ
+lazy from checkers.linearizability.counters import minimize_counter
+lazy from checkers.linearizability.transactions.minimize import minimize_transactions
 
 Failing = Callable[[list[Operation]], bool]
 """Tells whether operations are certainly not linearizable; False also stands for "could not be decided"."""
@@ -95,15 +98,10 @@ def _minimize_by_model(
 ) -> Minimal | None:
     """Return the small history for a model with steps of its own, None for other models."""
     if model in TRANSACTIONS:
-        from checkers.linearizability.transactions.minimize import minimize_transactions
-
         return Minimal(
             tuple(minimize_transactions(given, proof, search.keep_if_failing, search.shrink)), len(given), search.checks
         )
     if model in ("bank", "counter"):
-        from checkers.linearizability.bank import totals_differ
-        from checkers.linearizability.counters import minimize_counter
-
         if model == "counter":
             remaining, initial_sum = minimize_counter(possible, proof, search.keep_if_failing, search.shrink)
             notes = (f"reads are lower by {initial_sum}, which was added before all of them",) if initial_sum else ()

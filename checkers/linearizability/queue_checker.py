@@ -22,6 +22,8 @@ from checkers.linearizability.decision import (
 from checkers.linearizability.encoding import encode_model
 from checkers.linearizability.operations import NEVER, NULL, Code, HistoryError, Int, Operation, Operations
 from checkers.results.verdict import Validity, kept_per_type
+lazy from checkers.linearizability import specifications
+lazy from checkers.linearizability.search import search_columns
 
 DOUBTFUL: Final = "perhaps anomalies"
 _OF_ONE_KEY: Final = ("order", "lost")
@@ -48,9 +50,6 @@ class QueueChecker:
         if counted is None and delivery != "exactly-once":
             return _undecided(self.name, ops, delivery)
         if counted is None:
-            from checkers.linearizability import specifications
-            from checkers.linearizability.search import search_columns
-
             why = "some value was put in more than once, so dequeues cannot be told apart"
             step, initial = (specifications.fifo, ()) if self.ordered else specifications.bag_for(ops)
             return search_columns(self.name, ops, step, initial, options.budget, options.engine, why)

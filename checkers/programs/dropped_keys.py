@@ -4,14 +4,12 @@ import math
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from checkers.programs.keys import keys_text, printing_times_by_key
 from checkers.programs.observations import ConsumerStop, Exit, HeldWrite, Start, Stop, TopicReading
-
-if TYPE_CHECKING:  # every run loads this module with the results, and few have programs
-    from checkers.programs.output import RecordedProgram
-    from checkers.programs.recording import Recording
+lazy from checkers.programs.output import RecordedProgram
+lazy from checkers.programs.recording import Recording
 
 _LAST_STOP: Final = "last stop"
 

@@ -1,13 +1,10 @@
 """Finds out whether users' programs have used the topic of the lab's own load. No check can judge that topic then."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.programs.observations import Flow
-
-if TYPE_CHECKING:
-    from checkers.programs.recording import Recording
-
+lazy from checkers.programs.recording import Recording
 
 FOREIGN: Final = "foreign:"
 """Begins the value of a message that the lab's clients have read, and that no lab has written."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from textwrap import shorten
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 import numpy as np
@@ -59,9 +59,7 @@ from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped, visible
 from checkers.text.formatting import joined
 from checkers.text.passwords import masked_plan, masked_tables, masked_text, secrets_in
-
-if TYPE_CHECKING:
-    from checkers.report.key_data import DroppingStop, KeyData
+lazy from checkers.report.key_data import DroppingStop, KeyData
 
 OPERATIONS_SHOWN: Final = 8
 EVIDENCE_SHOWN: Final = 2000
@@ -256,8 +254,6 @@ def _key_data(verdict: Verdict, facts: Facts) -> KeyData | None:
     """Return the keys of a user's programs; None for a run of the lab's own load, which need not import their code."""
     if not facts.history.meta.traits.from_programs:
         return None
-    from checkers.report.key_data import KeyData
-
     return KeyData(verdict, facts)
 
 

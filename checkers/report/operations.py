@@ -6,7 +6,7 @@ browser reads them fast. `page/run.js` unpacks them. To save memory, they stay n
 
 from collections.abc import Collection, Sequence
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 
@@ -19,9 +19,7 @@ from checkers.history.calls import CALL, is_rejection
 from checkers.history.columns import FAIL, INFO, INVOKE, OK, History, Int, Mask, NameTable
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.text.escaping import clipped
-
-if TYPE_CHECKING:
-    from checkers.report.key_data import KeyData
+lazy from checkers.report.key_data import KeyData
 
 OPERATIONS_MAX: Final = 250_000
 """How many operations a page holds, about 2 MB. If a run has more, the page first leaves out reads and other

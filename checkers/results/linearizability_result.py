@@ -3,6 +3,8 @@
 from dataclasses import dataclass
 from typing import Any, Final
 
+lazy import msgspec
+
 from checkers.results.call_results import ExampleOperation
 from checkers.text.formatting import joined, many
 
@@ -132,7 +134,5 @@ class Linearizability:
 
     def to_json(self) -> dict[str, Any]:
         """Return the result as plain JSON values, with its line as `text`."""
-        import msgspec  # imported late, since `lab --help` does without it
-
         fields: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(self))  # lists in place of tuples
         return {"text": self.render(), "is_allowed": self.is_allowed, **fields}

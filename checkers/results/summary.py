@@ -4,15 +4,13 @@ shells."""
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
 from enum import IntEnum
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from checkers.results.call_results import CallResult
 from checkers.results.linearizability_result import Linearizability
 from checkers.results.reasons import Sentence, SentenceKind, json_of
 from checkers.results.remarks import Remark
-
-if TYPE_CHECKING:
-    from checkers.declarations.remedy import Remedy
+lazy from checkers.declarations.remedy import Remedy
 
 Interval = tuple[float, float | None]
 
@@ -80,8 +78,6 @@ class Cause:
     @property
     def remedy(self) -> Remedy:
         """What would have avoided the loss; `settings` is its flat form."""
-        from checkers.declarations.remedy import Remedy  # imported late, since `lab --help` does without msgspec
-
         return Remedy.from_table(self.settings)
 
     def to_json(self) -> dict[str, Any]:

@@ -4,6 +4,8 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+lazy from rich.cells import cell_len, chop_cells
+
 _WIDE: Final = "\u2e80-\u9fff\uf900-\ufaff\uff01-\uff60"
 _WORD_PART: Final = re.compile(f"[（“《「]*(?:[{_WIDE}]|[^{_WIDE}]+)[，。、；：！？）”》」]*")
 """Chinese has no spaces, and may break beside any character, but not between one and its punctuation."""
@@ -14,8 +16,6 @@ def display_width(text: str) -> int:
     """Return how many columns a line takes."""
     if text.isascii():
         return len(text)
-    from rich.cells import cell_len  # imported late, since it would delay every command
-
     return cell_len(text)
 
 
@@ -78,8 +78,6 @@ def _pieces(text: str) -> Iterator[str]:
 
 def _beginning(word: str, room: int, *, is_needed: bool) -> str:
     """Return as much of a word as fits into `room` columns, but at least one character if that `is_needed`."""
-    from rich.cells import chop_cells
-
     beginning = next(filter(None, chop_cells(word, max(room, 1))))
     return beginning if is_needed or display_width(beginning) <= room else ""
 

@@ -5,7 +5,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from importlib import import_module
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -14,21 +14,19 @@ from lab.advice.loss_bounds import hazards_of
 from lab.plan.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
 from lab.systems.registry import product_of
 from lab.systems.system_files.claims import claims_of_promise
-
-if TYPE_CHECKING:
-    from checkers.declarations.claims import Claims
-    from checkers.results.remarks import RemarkKind
-    from lab.advice.config_parsing.dump_commands import DumpCommand
-    from lab.advice.config_parsing.editing import Editing
-    from lab.advice.config_parsing.file_reading import Reader
-    from lab.advice.config_parsing.libraries import Library
-    from lab.advice.config_parsing.unwrapping import Unwrapper
-    from lab.advice.findings.rule import Rule
-    from lab.plan.plan import Plan
-    from lab.plan.settings.formats.text_files import TextFile
-    from lab.plan.settings.resolved import Resolved
-    from lab.systems.interface.modes import ModeChoice
-    from lab.systems.system_files.api import Promise
+lazy from checkers.declarations.claims import Claims
+lazy from checkers.results.remarks import RemarkKind
+lazy from lab.advice.config_parsing.dump_commands import DumpCommand
+lazy from lab.advice.config_parsing.editing import Editing
+lazy from lab.advice.config_parsing.file_reading import Reader
+lazy from lab.advice.config_parsing.libraries import Library
+lazy from lab.advice.config_parsing.unwrapping import Unwrapper
+lazy from lab.advice.findings.rule import Rule
+lazy from lab.plan.plan import Plan
+lazy from lab.plan.settings.formats.text_files import TextFile
+lazy from lab.plan.settings.resolved import Resolved
+lazy from lab.systems.interface.modes import ModeChoice
+lazy from lab.systems.system_files.api import Promise
 
 ARCHIVED_START: Final = (
     "The downtime includes the start of a node. The lab's JVMs start from a class archive once it has one, so yours "

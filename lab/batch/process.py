@@ -13,7 +13,7 @@ import time
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import psutil
 
@@ -26,9 +26,9 @@ from lab.plan.planfile import value_text, with_files_in, write_plan
 from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import REFUSAL, Outcome, read_outcome
-
-if TYPE_CHECKING:
-    from lab.batch.fork_server import ForkedProcess, ForkServer
+lazy from lab.batch.fork_server import ForkedProcess, ForkServer
+lazy from lab.plan.mistakes import Source
+lazy from lab.stages.checking.checked_plan import plan_of_tables
 
 PROGRAM: Final = "lab.cli.run_process"
 SECOND_SIGNAL_S: Final = 1.0
@@ -198,9 +198,6 @@ def end_runs(processes: Collection[RunProcess]) -> None:
 def _plan_file(plan: AnyPlan, folder: Path) -> str:
     if isinstance(plan, str | Path):
         return str(plan)
-    from lab.plan.mistakes import Source
-    from lab.stages.checking.checked_plan import plan_of_tables
-
     path = folder / "plan.toml"
     plan = with_files_in(plan, Path()) if isinstance(plan, Plan) else plan_of_tables(plan, Source("run(…)"))
     path.write_text(write_plan(plan))

@@ -3,9 +3,10 @@
 import sys
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
+lazy import msgspec
 
 from lab.cli.console import end, enter_namespace, out_option, parse_time
 from lab.cli.options.preparation import downloads_allowed, prepared_by
@@ -16,18 +17,27 @@ from lab.hosts.privileges.sudo_user import lab_command
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
 from lab.stages.results.cpu_tuning import tuned_for_short_command
-
-if TYPE_CHECKING:
-    from lab.advice.config_parsing.configuration import Configuration
-    from lab.apps.background.trial import Application
+lazy from checkers.text.passwords import masked_command
+lazy from lab.advice.assessment.assess import carry_out_assessment
+lazy from lab.advice.assessment.chosen_candidates import fetch_servers, read_candidates
+lazy from lab.advice.assessment.chosen_load import apply_load_options
+lazy from lab.advice.assessment.chosen_programs import parse_application
+lazy from lab.advice.assessment.event_choice import refuse_impossible_events
+lazy from lab.advice.assessment.rendering import render_markdown, render_text
+lazy from lab.advice.assessment.rendering.live import LiveTable
+lazy from lab.advice.assessment.rendering.opening import opening_lines
+lazy from lab.advice.assessment.request import Request, event_names, preview_json, preview_text
+lazy from lab.advice.assessment.trials.candidate_runs import Gate
+lazy from lab.advice.config_parsing.configuration import Configuration
+lazy from lab.advice.events.catalogue import CATALOGUE
+lazy from lab.apps.background.trial import Application
+lazy from lab.batch.suite import Execution
 
 
 class _WithEvents(click.Command):
     """A command whose help lists the events. They are imported only then, so that other help texts stay fast."""
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        from lab.advice.events.catalogue import CATALOGUE
-
         with formatter.section("Events"):
             formatter.write_dl([(entry.name, entry.help) for entry in CATALOGUE])
         super().format_epilog(ctx, formatter)
@@ -35,11 +45,6 @@ class _WithEvents(click.Command):
 
 def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run: bool) -> list[Configuration]:
     """Return the clusters that the command names. Raises PlanError, also for an event that none of them has."""
-    from lab.advice.assessment.chosen_candidates import read_candidates
-    from lab.advice.assessment.chosen_load import apply_load_options
-    from lab.advice.assessment.event_choice import refuse_impossible_events
-    from lab.advice.assessment.request import event_names
-
     configurations = read_candidates(
         sources,
         asked["system"],
@@ -61,8 +66,6 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
 
 def _application(asked: Mapping[str, Any]) -> Application | None:
     """Return the programs that the command names. Raises PlanError."""
-    from lab.advice.assessment.chosen_programs import parse_application
-
     resume_s = None if asked["resume_within"] is None else seconds_of(asked["resume_within"], "--resume-within")
     options = {name: asked[name] for name in ("acknowledged", "handled", "topic", "key", "restart")}
     return parse_application(asked["producer"], asked["consumers"], resume_s=resume_s, **options)
@@ -70,10 +73,6 @@ def _application(asked: Mapping[str, Any]) -> Application | None:
 
 def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
     """Print what is known without a server, and download what is missing."""
-    from lab.advice.assessment.chosen_candidates import fetch_servers
-    from lab.advice.assessment.rendering.opening import opening_lines
-    from lab.advice.assessment.request import event_names
-
     _application(asked)  # a mistake is refused before any download
     configurations = _candidates(sources, asked, for_run=False)
     has_root = is_machine_root() or click.get_current_context().params.get("sudo") or asked["scheduler"]
@@ -152,16 +151,6 @@ def assess(sources: tuple[Path, ...], out: Path, as_json: bool, as_markdown: boo
     """
     if asked["dry_run"]:
         click.get_current_context().with_resource(tuned_for_short_command())
-    import msgspec
-
-    from checkers.text.passwords import masked_command
-    from lab.advice.assessment.assess import carry_out_assessment
-    from lab.advice.assessment.rendering import render_markdown, render_text
-    from lab.advice.assessment.rendering.live import LiveTable
-    from lab.advice.assessment.request import Request, event_names, preview_json, preview_text
-    from lab.advice.assessment.trials.candidate_runs import Gate
-    from lab.batch.suite import Execution
-
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
     request = Request(

@@ -4,7 +4,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -14,13 +14,29 @@ from lab.cli.options.output_options import LAB_PAGE, PATCH, PROOF_TEXT, SARIF, T
 from lab.errors import ExitCode, PlanError, deferred_write_error
 from lab.stages.results.cpu_tuning import tuned_for_short_command
 from nodes.output_files import Output, refuse_overwriting
-
-if TYPE_CHECKING:
-    from lab.advice.audit.proof.rows import Row
-    from lab.advice.audit.result import Audit, Audits
-    from lab.advice.audit.sources import AuditOptions
-    from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster
-    from lab.advice.findings.finding import Finding
+lazy from checkers.document.markdown import to_markdown
+lazy from checkers.document.terminal import screen_width, to_terminal
+lazy from lab.advice.assessment.patching import write_audit_patch
+lazy from lab.advice.assessment.rendering.advice import patch_section
+lazy from lab.advice.audit.accepting import mark_accepted, unused_accept_notes
+lazy from lab.advice.audit.baseline import rules as baseline_rules
+lazy from lab.advice.audit.baseline.report import baseline_text
+lazy from lab.advice.audit.baseline.sources import compare_with_baseline
+lazy from lab.advice.audit.proof.rendering import proof_text
+lazy from lab.advice.audit.proof.request import ProofRequest, prove_and_report, save_topology
+lazy from lab.advice.audit.proof.rows import Row
+lazy from lab.advice.audit.report import audits_text
+lazy from lab.advice.audit.result import Audit, Audits
+lazy from lab.advice.audit.sarif import build_sarif_log
+lazy from lab.advice.audit.sources import AuditOptions, audit_source, audit_unwrapped
+lazy from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster, is_topology, read_cluster
+lazy from lab.advice.brokers.rocketmq.deployment.described import unwrapped_cluster
+lazy from lab.advice.brokers.rocketmq.deployment.overview import with_omissions
+lazy from lab.advice.brokers.rocketmq.running_cluster import running_cluster
+lazy from lab.advice.findings.finding import Finding
+lazy from lab.batch.suite import Execution
+lazy from lab.plan.plan import ROCKETMQ
+lazy from nodes.client.config import ClientConfigError, parse_name_servers
 
 
 def _proof_files(asked: Mapping[str, Any]) -> list[Output]:
@@ -77,9 +93,6 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     """
     if not asked["prove"]:
         click.get_current_context().with_resource(tuned_for_short_command())
-    from lab.advice.audit.report import audits_text
-    from lab.advice.audit.sources import AuditOptions
-
     if as_json and as_markdown:
         raise PlanError("--json and --markdown exclude each other")
     _refuse_misuse(source, baseline, asked)
@@ -96,9 +109,6 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     result = audits.worst
     further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": list(result.notes)}
     if source is not None and baseline is not None:
-        from lab.advice.audit.baseline.report import baseline_text
-        from lab.advice.audit.baseline.sources import compare_with_baseline
-
         comparison = compare_with_baseline(
             audits, source, baseline, choices, accepted, lambda path, chosen: _audits(path, None, chosen)
         )
@@ -111,8 +121,6 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         code = _exit_code(result, rows)
         text = audits_text(audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     if rows:
-        from lab.advice.audit.proof.rendering import proof_text
-
         text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
     if patched is not None:
         with deferred_write_error():
@@ -138,11 +146,6 @@ def _refuse_misuse(source: Path | None, baseline: str | None, asked: dict[str, A
 
 def _audits(source: Path | None, name_servers: str | None, choices: AuditOptions) -> Audits:
     """Return the audits of a running cluster, of a topology that --save wrote, or of any other source."""
-    from lab.advice.audit.sources import audit_source, audit_unwrapped
-    from lab.advice.brokers.rocketmq.deployment.cluster import is_topology, read_cluster
-    from lab.advice.brokers.rocketmq.deployment.described import unwrapped_cluster
-    from lab.plan.plan import ROCKETMQ
-
     if name_servers is not None:
         cluster = _running_cluster(name_servers)
     elif source is not None and is_topology(source):
@@ -153,9 +156,6 @@ def _audits(source: Path | None, name_servers: str | None, choices: AuditOptions
 
 
 def _with_accepted(audits: Audits, accepted: Sequence[str]) -> Audits:
-    from lab.advice.audit.accepting import mark_accepted, unused_accept_notes
-    from lab.advice.audit.baseline import rules as baseline_rules
-
     clusters = (replace(audit, findings=tuple(mark_accepted(audit.findings, accepted))) for audit in audits.clusters)
     audits = replace(audits, clusters=tuple(clusters))
     return audits.add_notes(
@@ -176,9 +176,6 @@ def _one_cluster(audits: Audits) -> Audit:
 
 
 def _running_cluster(name_servers: str) -> DeployedCluster:
-    from lab.advice.brokers.rocketmq.running_cluster import running_cluster
-    from nodes.client.config import ClientConfigError, parse_name_servers
-
     try:
         return running_cluster(parse_name_servers(name_servers))
     except ClientConfigError as error:
@@ -195,19 +192,12 @@ def _write_patch(
     path: Path, result: Audit, accepted: Sequence[str], *, as_markdown: bool
 ) -> tuple[dict[str, Any], str]:
     """Return how to apply the patch, as JSON and as text."""
-    from checkers.document.markdown import to_markdown
-    from checkers.document.terminal import screen_width, to_terminal
-    from lab.advice.assessment.patching import write_audit_patch
-    from lab.advice.assessment.rendering.advice import patch_section
-
     patch = write_audit_patch(result, path, accepted)
     blocks = [patch_section(patch)]
     return patch.to_json(), to_markdown(blocks) if as_markdown else to_terminal(blocks, screen_width())
 
 
 def _write_sarif(path: Path, findings: Sequence[Finding], source: Path | None, result: Audit) -> None:
-    from lab.advice.audit.sarif import build_sarif_log
-
     first_file = source / result.files[0] if source and source.is_dir() and result.files else source
     with deferred_write_error():
         log = json.dumps(build_sarif_log(findings, first_file), indent=1)
@@ -215,11 +205,6 @@ def _write_sarif(path: Path, findings: Sequence[Finding], source: Path | None, r
 
 
 def _save_and_prove(result: Audit, asked: dict[str, Any]) -> tuple[list[Row], list[str]]:
-    from lab.advice.audit.proof.request import ProofRequest, prove_and_report, save_topology
-    from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster
-    from lab.advice.brokers.rocketmq.deployment.overview import with_omissions
-    from lab.batch.suite import Execution
-
     if not isinstance(cluster := result.nodes, DeployedCluster):
         raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:

@@ -10,6 +10,8 @@ from click.core import ParameterSource
 
 from lab.cli.console import end, parse_time
 from lab.errors import VERDICT_EXIT, PlanError
+lazy from checkers.log_comparison.audit import AuditOptions, audit
+lazy from checkers.log_comparison.log_text import LogError
 
 NAMES = "NAME|SENT=SEEN"
 
@@ -51,9 +53,6 @@ def audit_log(sent: Path, seen: Path, tolerance: str, as_json: bool, **asked: An
 
     It needs no lab: the logs may come from production.
     """
-    from checkers.log_comparison.audit import AuditOptions, audit
-    from checkers.log_comparison.log_text import LogError
-
     try:
         allowed = parse_time("--tolerance", tolerance).ns // 1000
     except ValueError as error:

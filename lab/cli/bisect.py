@@ -9,11 +9,12 @@ from lab.batch.bisection.inference import CONFIDENCE, TRIES
 from lab.cli.console import RunPath, end, parse_time
 from lab.cli.options.consent import yes_option
 from lab.cli.options.preparation import fetched_before_sudo
+lazy from lab.batch.bisection.inference import Bisection
+lazy from lab.batch.suite import Execution
+lazy from lab.cli.batches.bisect_run import fetch_releases, run_bisection
 
 
 def _fetch_all(folder: Path, good: str, releases: tuple[str, ...], **_: Any) -> None:
-    from lab.cli.batches.bisect_run import fetch_releases
-
     fetch_releases(folder, good, releases)
 
 
@@ -50,10 +51,6 @@ def bisect(within: str | None, confidence: float, tries: int, jobs: int, schedul
     It downloads the releases that it needs, repeats a plan that fails only sometimes, and skips releases that cannot
     run. An interrupted search continues with the next call. Exits with 0 if it has found that release, and else with 3.
     """
-    from lab.batch.bisection.inference import Bisection
-    from lab.batch.suite import Execution
-    from lab.cli.batches.bisect_run import run_bisection
-
     try:
         within_s = float("inf") if within is None else parse_time("--within", within).s
     except ValueError as error:

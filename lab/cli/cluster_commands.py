@@ -16,6 +16,15 @@ from lab.cli.console import RUNS, end, enter_namespace, out_option, verbose_opti
 from lab.errors import ExitCode, PlanError
 from lab.plan.system_names import names_text
 from lab.recording.rundir import META
+lazy from lab.apps.background.server import serve_folder
+lazy from lab.cli.background_start import bring_up
+lazy from lab.cli.background_verdict import judge_and_stop
+lazy from lab.hosts.privileges import abilities
+lazy from lab.show import can_redraw
+lazy from lab.stages.checking.options import RunOptions
+lazy from lab.stages.tested_cluster.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
+lazy from nodes.commands.admin import mqadmin
+lazy from nodes.terminal import own_style
 
 CLEAR_SCREEN: Final = "\x1b[H\x1b[J"
 
@@ -44,9 +53,6 @@ def up(plan: Path | None, out: Path, with_load: bool, **options: Any) -> None:
 
     A plan gives the cluster and the load. Its faults are not injected.
     """
-    from lab.cli.background_start import bring_up
-    from lab.stages.checking.options import RunOptions
-
     with_load = with_load or options["rate"] is not None or options["workload"] is not None
     end(ExitCode.VALID, bring_up(plan, RunOptions(**options), out, with_load=with_load))
 
@@ -59,9 +65,6 @@ def status(out: Path, as_json: bool, watch: bool) -> None:
     """Show the nodes with their state and role, and the active faults."""
     if not watch:
         end(ExitCode.VALID, newest_status(out, as_json=as_json))
-    from lab.show import can_redraw
-    from nodes.terminal import own_style
-
     separator = "" if as_json else "\n"
     with contextlib.suppress(KeyboardInterrupt, BrokenPipeError):
         for text in watched_statuses(out, as_json=as_json):
@@ -140,8 +143,6 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
     folder = newest_cluster(out)
     if no_verdict or not folder.journal(META).exists():
         end(ExitCode.VALID, stop_newest(out, as_json=as_json))
-    from lab.cli.background_verdict import judge_and_stop
-
     end(*judge_and_stop(folder, out, as_json=as_json, verbose=verbose))
 
 
@@ -152,21 +153,15 @@ def down(out: Path, no_verdict: bool, verbose: bool, as_json: bool) -> None:
 @click.option("--typed", default="", help="The command that has started the cluster, for advice.")
 def serve(folder: Path, owner: str | None, plan: Path | None, typed: str) -> None:
     """The background process of `lab up`."""
-    from lab.apps.background.server import serve_folder
-    from lab.hosts.privileges.abilities import missing
-    from lab.stages.tested_cluster.local_infrastructure import FUSE, LIMITS, MACHINES, PRELOAD
-
     enter_namespace()
-    abilities = [name for name in (FUSE, PRELOAD, LIMITS, MACHINES) if missing(name) is None]
-    serve_folder(folder, owner, abilities, plan, typed)
+    available = [name for name in (FUSE, PRELOAD, LIMITS, MACHINES) if abilities.missing(name) is None]
+    serve_folder(folder, owner, available, plan, typed)
 
 
 @click.command("admin", context_settings={"ignore_unknown_options": True, "help_option_names": []})
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED)
 def admin(arguments: tuple[str, ...]) -> None:
     """Administer a cluster with the subcommands of RocketMQ's mqadmin: clusterList, topicRoute, updateTopic, …"""
-    from nodes.commands.admin import mqadmin
-
     try:
         mqadmin.main(args=list(arguments), prog_name="lab admin")
     except SystemExit as ended:

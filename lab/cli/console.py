@@ -18,7 +18,8 @@ import sys
 import time
 from collections.abc import Iterator, Mapping, MutableMapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
+lazy import traceback
 
 import click
 
@@ -30,9 +31,16 @@ from lab.permissions import keep_others_from_writing
 from lab.show import erase_live_lines
 from nodes.output_files import OutputRefusedError
 from nodes.terminal import protect_terminals
-
-if TYPE_CHECKING:
-    from lab.plan.duration import Duration
+lazy from lab.cli.options.as_root import add_sudo_option
+lazy from lab.cli.options.consent import add_consent_option
+lazy from lab.cli.options.machine_refusal import refusal_text
+lazy from lab.cli.options.option_help import with_suggestion
+lazy from lab.cli.options.system_option import explain_system_option
+lazy from lab.hosts.privileges import userns
+lazy from lab.plan.duration import Duration
+lazy from lab.plan.synonyms import nearest
+lazy from lab.stages.results.run_folders import RELATIVE_NAMES, find_run, folder_of_file, holds_run, require_run
+lazy from nodes.pidfd import open_pidfd
 
 RUNS = Path("runs")
 BEGAN = time.monotonic()
@@ -82,8 +90,6 @@ verbose_option = click.option("-v", "--verbose", is_flag=True, help="Print all t
 def parse_time(option: str, text: str) -> Duration:
     """Return the length of time that an option gives, and tell on stderr which unit a bare number got. Raises
     ValueError."""
-    from lab.plan.duration import Duration
-
     duration = Duration.parse(text)
     if remark := duration.remark_on(text):
         click.echo(f"{option} {remark}", err=True)
@@ -100,8 +106,6 @@ class RunPath(click.Path):
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         """Return the path itself if it is a run or another file; else the run of this name, if there is one."""
-        from lab.stages.results.run_folders import RELATIVE_NAMES, find_run, folder_of_file, holds_run, require_run
-
         path = folder_of_file(Path(os.fsdecode(super().convert(value, param, ctx))))
         if holds_run(path) or (os.path.lexists(path) and not path.is_dir()):
             return path
@@ -116,8 +120,6 @@ class NearestGroup(click.Group):
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """Find the command, or refuse with the nearest name."""
         if args and not args[0].startswith("-") and self.get_command(ctx, args[0]) is None:
-            from lab.plan.synonyms import nearest
-
             names = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
             ctx.fail(
                 f"unknown command {args[0]!r}{nearest(args[0], names, synonyms=COMMAND_SYNONYMS, grave=DESTRUCTIVE)}"
@@ -135,8 +137,6 @@ class NearestGroup(click.Group):
             try:
                 return super().invoke(ctx)
             except click.NoSuchOption as error:
-                from lab.cli.options.option_help import with_suggestion
-
                 raise with_suggestion(error) from None
             finally:
                 erase_live_lines()
@@ -157,8 +157,6 @@ class NearestGroup(click.Group):
                 error.show()
             sys.exit(error.exit_code)
         except MachineError as error:
-            from lab.cli.options.machine_refusal import refusal_text
-
             _print_error(f"lab: {refusal_text(error)}")
             sys.exit(error.exit_code)
         except LabError as error:
@@ -175,8 +173,6 @@ class NearestGroup(click.Group):
             _print_error("lab: interrupted")
             sys.exit(ExitCode.UNKNOWN)
         except Exception:
-            import traceback
-
             traceback.print_exc()
             click.echo(
                 "lab: this is a bug of the lab; please report it with the lines above and the run's folder", err=True
@@ -206,10 +202,6 @@ class LazyCommands(MutableMapping[str, click.Command]):
         command = members.get(function) or members.get(f"{function}_")
         if not isinstance(command, click.Command):
             raise LabBugError(f"module {entry} has no command {name}")
-        from lab.cli.options.as_root import add_sudo_option
-        from lab.cli.options.consent import add_consent_option
-        from lab.cli.options.system_option import explain_system_option
-
         explain_system_option(command)
         add_sudo_option(command)
         add_consent_option(command)
@@ -338,11 +330,9 @@ def enter_namespace(*, or_go_on: bool = False) -> None:
 
     With `or_go_on` the reason is only printed.
     """
-    from lab.hosts.privileges.userns import ensure
-
     set_up_process()
     try:
-        ensure()
+        userns.ensure()
         _require_supervision()
     except MachineError as error:
         if not or_go_on:
@@ -352,8 +342,6 @@ def enter_namespace(*, or_go_on: bool = False) -> None:
 
 def _require_supervision() -> None:
     """Raise MachineError if the machine lacks what the lab needs to watch its nodes and to clean up after them."""
-    from nodes.pidfd import open_pidfd
-
     if shutil.which("sh") is None:
         raise MachineError("PATH leads to no sh; correct PATH")
     try:

@@ -10,12 +10,11 @@ from lab.cli.options.output_options import JUNIT, WritingCommand
 from lab.cli.options.preparation import fetched_before_sudo
 from lab.errors import ExitCode
 from nodes.output_files import Output
+lazy from lab.cli.batches.defect_runs.build_check import check_build, fetch_servers, listing, selection_of
 
 
 def _fetch_all(system: str | None, version: str | None, only: tuple[str, ...], is_listed: bool, **_: Any) -> None:
     """Download the servers that `lab defects` will run. With --list (`is_listed`), it runs none."""
-    from lab.cli.batches.defect_runs.build_check import fetch_servers, selection_of
-
     if not is_listed:
         fetch_servers(selection_of(system, version, only, accept=()))
 
@@ -51,8 +50,6 @@ def defects(
     Exits with 1 if a defect shows and is not accepted, else with 3 if one is undecided, and else with 0. Plans with
     power cuts or disk faults need root.
     """
-    from lab.cli.batches.defect_runs.build_check import check_build, listing, selection_of
-
     selection = selection_of(system, version, only, accept)
     if is_listed:
         end(ExitCode.VALID, listing(selection))

@@ -7,6 +7,7 @@ from typing import Final
 import click
 
 from lab.errors import SetupError
+lazy from lab.plan.synonyms import nearest
 
 PACKAGED: Final = Path(__file__).resolve().parent / "manual"
 """The folder of a wheel into which setup.py copies the manual. A clone does not have it."""
@@ -60,8 +61,6 @@ def _chapter_about(word: str) -> Path | None:
 def chapter_file(reference: str) -> Path:
     """Return the file for a chapter's name, for a link such as `../results.md#downtime`, or for a word in a heading.
     Raises UsageError."""
-    from lab.plan.synonyms import nearest
-
     files = chapter_files()
     wanted = [part for part in Path(reference.partition("#")[0].lower().removesuffix(".md")).parts if part != ".."]
     linked_pages = [path for folder in FOLDERS_WITH_PAGES for path in sorted(_root().glob(f"{folder}/**/*.md"))]

@@ -13,6 +13,9 @@ from checkers.safe_files import replace_file
 from lab.cli.console import RunPath
 from lab.cli.options.output_options import ROWS, OutputFile, WritingCommand
 from lab.errors import PlanError, SetupError
+lazy from checkers.export.formats import write_csv, write_json_lines
+lazy from checkers.export.rows import column_names, rows_of
+lazy from lab.cli.stored_rows import stored_facts
 
 
 @click.command(cls=WritingCommand, epilog="`lab docs export` explains the columns.")
@@ -26,10 +29,6 @@ def export(run: Path, form: str | None, to: Path | None) -> None:
 
     If the workload has no messages, a row is an operation. Ends with 0 whatever the verdict is.
     """
-    from checkers.export.formats import write_csv, write_json_lines
-    from checkers.export.rows import column_names, rows_of
-    from lab.cli.stored_rows import stored_facts
-
     writers = {"csv": write_csv, "jsonl": write_json_lines, "ndjson": write_json_lines, "json": write_json_lines}
     suffix = "" if to is None else to.suffix[1:].lower()
     write = writers.get(form or suffix or "csv")

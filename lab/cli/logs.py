@@ -6,6 +6,9 @@ from pathlib import Path
 import click
 
 from lab.cli.console import out_option, parse_time
+lazy from lab.apps.control.control_socket import running_clusters
+lazy from lab.stages.results.node_output import ALL_NODES, is_client, merged_log_lines, node_log_lines
+lazy from lab.stages.results.run_folders import is_running, require_run
 
 
 @click.command()
@@ -20,10 +23,6 @@ def logs(node: str, run: str | None, follow: bool, at: str | None, out: Path) ->
     Without RUN, it is a node of the newest cluster of `lab up` that still runs, or else of the latest run.
     The NODE `all` merges the logs of all nodes and clients of a finished run by time.
     """
-    from lab.apps.control.control_socket import running_clusters
-    from lab.stages.results.node_output import ALL_NODES, is_client, merged_log_lines, node_log_lines
-    from lab.stages.results.run_folders import is_running, require_run
-
     try:
         moment = None if at is None else parse_time("--at", at).ns
     except ValueError as error:

@@ -4,6 +4,8 @@ import click
 
 from lab.cli.console import end, enter_namespace
 from lab.errors import ExitCode, MachineError
+lazy from lab.cli import run_and_judge
+lazy from lab.hosts.privileges.userns import require_linux
 
 WITHOUT_CLUSTER = """\
 These need no cluster, and work here: lab check, audit, new, docs, drills, open, and simulated runs:
@@ -14,21 +16,16 @@ These need no cluster, and work here: lab check, audit, new, docs, drills, open,
 @click.command()
 def doctor() -> None:
     """Try out what this machine can do for the lab."""
-    from lab.cli.run_and_judge import doctor_text
-    from lab.hosts.privileges.userns import require_linux
-
     try:
         require_linux()
     except MachineError as error:
         end(error.exit_code, f"This machine cannot run clusters: {error}.\n\n{WITHOUT_CLUSTER}")
     enter_namespace(or_go_on=True)  # a run without root also works in a user namespace
-    code, text = doctor_text()
+    code, text = run_and_judge.doctor_text()
     end(code, text if code is ExitCode.VALID else f"{text}\n\n{WITHOUT_CLUSTER}")
 
 
 @click.command()
 def clean() -> None:
     """Remove what labs that were killed left behind: only what their manifests list."""
-    from lab.cli.run_and_judge import clean_text
-
-    end(ExitCode.VALID, clean_text())
+    end(ExitCode.VALID, run_and_judge.clean_text())

@@ -6,6 +6,7 @@ from typing import Final
 import click
 
 from lab.cli.console import LazyCommands, Overview
+lazy from lab.version import VERSION, commit
 
 MODULES: Final = {
     "assess": "assess",
@@ -89,8 +90,6 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
 
 def _print_version(context: click.Context, _: click.Parameter, is_wanted: bool) -> None:
     if is_wanted and not context.resilient_parsing:
-        from lab.version import VERSION, commit
-
         click.echo(f"lab, version {VERSION} (commit {commit()})")
         context.exit()
 

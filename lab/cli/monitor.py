@@ -5,18 +5,25 @@ import signal
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 import click
 import msgspec
 
 from lab.cli.console import end, parse_time
 from lab.errors import ExitCode, PlanError
-
-if TYPE_CHECKING:
-    from lab.monitor.alerts import Alert
-    from lab.monitor.cluster_monitor import ClusterMonitor
-    from lab.monitor.settings import Settings
+lazy from lab.monitor.alerts import Alert
+lazy from lab.monitor.cluster_monitor import ClusterMonitor
+lazy from lab.monitor.endpoint import serve
+lazy from lab.monitor.metrics import Metrics
+lazy from lab.monitor.read_only_client import ReadOnlyClient
+lazy from lab.monitor.rendering import alert_line, name_servers_line, summary
+lazy from lab.monitor.screen import Screen
+lazy from lab.monitor.settings import ALERTMANAGER, Settings, Webhook, read_settings
+lazy from lab.monitor.webhook import WebhookSender
+lazy from lab.show import colours
+lazy from nodes.client.config import ClientConfigError, parse_name_servers
+lazy from nodes.remoting.client import split_address
 
 Reporter = Callable[["list[Alert]", "ClusterMonitor"], None]
 
@@ -46,11 +53,6 @@ def monitor(
     alertmanager: str | None,
 ) -> None:
     """Watch a RocketMQ cluster, ours or Apache's. It only reads, and never changes anything."""
-    import asyncio  # slow to import, and `lab` loads this module for every command
-
-    from lab.monitor.settings import ALERTMANAGER, Settings, Webhook, read_settings
-    from nodes.client.config import ClientConfigError, parse_name_servers
-
     try:
         addresses = parse_name_servers(name_servers)
         interval = None if every is None else parse_time("--every", every)
@@ -78,10 +80,6 @@ def monitor(
 
 
 async def _poll_once(addresses: tuple[str, ...], settings: Settings, *, as_json: bool) -> tuple[ExitCode, str]:
-    from lab.monitor.cluster_monitor import ClusterMonitor
-    from lab.monitor.read_only_client import ReadOnlyClient
-    from lab.monitor.rendering import alert_line, name_servers_line, summary
-
     cluster_monitor = ClusterMonitor(addresses, settings, ReadOnlyClient(settings.timeout.s))
     with _webhook_reporter(settings) as post:  # before the first request, since it may refuse the settings
         try:
@@ -98,11 +96,6 @@ async def _poll_once(addresses: tuple[str, ...], settings: Settings, *, as_json:
 async def _poll_until_signal(
     addresses: tuple[str, ...], settings: Settings, *, as_json: bool, listen: str | None
 ) -> None:
-    import asyncio
-
-    from lab.monitor.cluster_monitor import ClusterMonitor
-    from lab.monitor.read_only_client import ReadOnlyClient
-
     cluster_monitor = ClusterMonitor(addresses, settings, ReadOnlyClient(settings.timeout.s))
     loop = asyncio.get_running_loop()
     task = asyncio.current_task()
@@ -129,8 +122,6 @@ async def _poll_until_signal(
 
 @contextlib.contextmanager
 def _webhook_reporter(settings: Settings) -> Iterator[Reporter]:
-    from lab.monitor.webhook import WebhookSender
-
     if not settings.webhook.url:
         yield lambda alerts, cluster_monitor: None
         return
@@ -144,19 +135,13 @@ def _webhook_reporter(settings: Settings) -> Iterator[Reporter]:
 @contextlib.contextmanager
 def _terminal_reporter(*, as_json: bool) -> Iterator[Reporter]:
     """Report alerts on stdout: on a terminal as a live screen, elsewhere as lines."""
-    from lab.show import colours
-
     if not as_json and colours():
-        from lab.monitor.screen import Screen
-
         screen = Screen()
         try:
             yield screen.show
         finally:
             screen.close()
         return
-    from lab.monitor.rendering import alert_line, name_servers_line, summary
-
     is_summary_shown = False
 
     def report(alerts: list[Alert], cluster_monitor: ClusterMonitor) -> None:
@@ -180,10 +165,6 @@ def _print_line(line: str) -> None:
 
 
 def _serve_metrics(listen: str) -> Reporter:
-    from lab.monitor.endpoint import serve
-    from lab.monitor.metrics import Metrics
-    from nodes.remoting.client import split_address
-
     try:
         host, port = split_address(listen)
     except ValueError:

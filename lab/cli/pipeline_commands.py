@@ -1,5 +1,6 @@
 """The commands `try`, `ci` and `shrink`: test a program of the user, run plans in CI, and minimize a failing plan."""
 
+import os
 import sys
 from collections.abc import Mapping
 from functools import partial
@@ -19,6 +20,27 @@ from lab.errors import VERDICT_EXIT, ExitCode
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
 from nodes.output_files import Output, refuse_overwriting
+lazy from lab.apps.background import trial as trials
+lazy from lab.apps.background.trial import Application, checked_trial, refuse_mistakes
+lazy from lab.apps.programs.database import command_query
+lazy from lab.apps.programs.program_command import words_of
+lazy from lab.apps.programs.program_variables import parse_variables
+lazy from lab.batch.ci import run_ci
+lazy from lab.batch.shrinking import shrink as shrunk
+lazy from lab.cli.run_and_judge import plan_of
+lazy from lab.cli.screens.output_device import Screen
+lazy from lab.cli.screens.trial_screen import trial_text
+lazy from lab.cli.status_trial import with_status_trial
+lazy from lab.cli.trial_commands import options_of, untried_with_commands
+lazy from lab.cli.trial_plan import planned_trial
+lazy from lab.recording.rundir import RunDir
+lazy from lab.show import progress_display
+lazy from lab.stages.checking.options import RunOptions
+lazy from lab.stages.results.index_page import write_index
+lazy from lab.stages.results.run_folders import require_run
+lazy from lab.stages.results.settings import stored_plan
+lazy from lab.systems.fetching import fetch_missing
+lazy from nodes.terminal import visible
 
 EVENTS_OF_TRY = (
     "kill-consumer",
@@ -158,20 +180,6 @@ def try_(
     The faults kill:consumer, pause:consumer and partition:isolate-consumer hit the first consumer, and consumer-2 is
     the second. The target `connected` is the broker to which your program is connected.
     """
-    from lab.apps.background.trial import Application, checked_trial, refuse_mistakes, try_program
-    from lab.apps.programs.database import command_query
-    from lab.apps.programs.program_command import words_of
-    from lab.apps.programs.program_variables import parse_variables
-    from lab.cli.screens.output_device import Screen
-    from lab.cli.screens.trial_screen import trial_text
-    from lab.cli.status_trial import with_status_trial
-    from lab.cli.trial_commands import options_of, untried_with_commands
-    from lab.cli.trial_plan import planned_trial
-    from lab.show import progress_display
-    from lab.stages.checking.options import RunOptions
-    from lab.stages.results.index_page import write_index
-    from nodes.terminal import visible
-
     if handled is None and not handled_queries and (consumers or "handled" in once):
         raise click.UsageError(
             "--handled PATTERN is needed, or --handled-query COMMAND: it finds the keys that a consumer has handled"
@@ -211,7 +219,7 @@ def try_(
         show.line("failed sends are not counted without --failed PATTERN")
     untried = partial(untried_with_commands, scope, options_of(click.get_current_context()), command)
     with sigterm_as_interrupt():
-        trial = try_program(checked, application, out, show, written, untried=untried)
+        trial = trials.try_program(checked, application, out, show, written, untried=untried)
         if trial.verdict == "valid" and scope.status_plan is not None:
             with sigterm_as_interrupt():  # the first trial has ended by ignoring that signal
                 trial = with_status_trial(trial, scope.status_plan, application, out, show)
@@ -222,9 +230,6 @@ def try_(
 
 
 def _check_plans(plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], **asked: Any) -> None:
-    from lab.cli.run_and_judge import plan_of
-    from lab.stages.checking.options import RunOptions
-
     for file in plans:
         plan_of(file, RunOptions(version=version, settings=settings, simulated=asked["simulated"]))
 
@@ -233,10 +238,6 @@ def _fetch_version(
     plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], offline: bool, **_: Any
 ) -> None:
     """Download the release that the options of `lab ci` name, if they name one."""
-    from lab.cli.run_and_judge import plan_of
-    from lab.stages.checking.options import RunOptions
-    from lab.systems.fetching import fetch_missing
-
     if version == "":  # an unset variable of a pipeline must not test the plan's release in place of the build
         raise click.BadParameter("it is empty; write a release or a path", param_hint="--version")
     options = RunOptions(version=version, settings=settings)
@@ -282,13 +283,6 @@ def ci(
     A plan passes if all runs have the verdict in its judge.expect (valid by default); unknown never passes. If that key
     names a finding, such as lost, one run must have it, as for `lab scenario` and `lab suite`.
     """
-    import os
-
-    from lab.batch.ci import run_ci
-    from lab.cli.run_and_judge import plan_of
-    from lab.show import progress_display
-    from lab.stages.checking.options import RunOptions
-
     options = RunOptions(version=version, settings=settings, simulated=simulated)
     read = [(file, plan_of(file, options)) for file in plans]
     names = sorted({plan.name for _, plan in read})
@@ -328,12 +322,6 @@ def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, ou
     A search that was interrupted or reached its time limit continues with the next call. Programs that the plan names
     start only with your consent: on a terminal, or by --yes.
     """
-    from lab.batch.shrinking import shrink as shrunk
-    from lab.recording.rundir import RunDir
-    from lab.show import progress_display
-    from lab.stages.results.run_folders import require_run
-    from lab.stages.results.settings import stored_plan
-
     try:
         limit = parse_time("--within", within)
     except ValueError as error:

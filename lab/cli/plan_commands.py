@@ -19,14 +19,24 @@ from lab.plan.system_names import (
     system_named,
 )
 from nodes.output_files import Output, refuse_overwriting
+lazy from lab.advice.discovery.misread_lines import misread_report
+lazy from lab.advice.discovery.reading import read_configuration
+lazy from lab.advice.discovery.shipped_examples import example_files
+lazy from lab.cli.commented_plan import commented_plan, secret_slots
+lazy from lab.cli.plan_of_files import runnable_configuration
+lazy from lab.plan.fault_reference import render_faults
+lazy from lab.plan.plan_template import new_plan
+lazy from lab.plan.settings.assignments import key_of
+lazy from lab.plan.shipped_plans import is_shipped, render_plans, shipped_text
+lazy from lab.plan.synonyms import nearest
+lazy from lab.systems.registry import product_named
+lazy from lab.systems.system_files.templates import first_plan, first_system_file, plan_for
 
 
 @click.command()
 @click.argument("word", default="")
 def faults(word: str) -> None:
     """List every kind of fault, target, partition shape and time, each with an example."""
-    from lab.plan.fault_reference import render_faults
-
     end(ExitCode.VALID, render_faults(word))
 
 
@@ -86,8 +96,6 @@ def new(
 def _names_files(source: str) -> bool:
     """Return whether --from means a user's files. If a shipped plan has the same name, only ./NAME and NAME/ do. Raises
     PlanError if it is neither."""
-    from lab.plan.shipped_plans import is_shipped, shipped_text
-
     exists = source == "-" or (bool(source) and os.path.exists(source))
     if exists:
         return source.startswith("./") or source.endswith("/") or not is_shipped(source)
@@ -100,12 +108,6 @@ def _names_files(source: str) -> bool:
 
 def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None, **options: Any) -> NoReturn:
     """Write a plan with the cluster of a user's files. ``options`` are those of `read_configuration`."""
-    from lab.advice.discovery.misread_lines import misread_report
-    from lab.advice.discovery.reading import read_configuration
-    from lab.cli.commented_plan import commented_plan, secret_slots
-    from lab.cli.plan_of_files import runnable_configuration
-    from lab.plan.settings.assignments import key_of
-
     if file is None:
         raise click.UsageError(f"name the file to write, for example: lab new mine.toml --from {source}")
     path = shlex.quote(str(file))
@@ -122,8 +124,6 @@ def _new_plan_from_files(file: Path | None, source: Path, *, system: str | None,
 
 def _new_example(system: str, folder: Path) -> NoReturn:
     """Write the configuration files of a system's example into a folder."""
-    from lab.advice.discovery.shipped_examples import example_files
-
     texts = example_files(system)
     _write_new({folder / name: text for name, text in texts.items()})
     path = shlex.quote(str(folder))
@@ -134,11 +134,6 @@ def _new_plan(
     file: Path | None, source: str | None, all_keys: bool, listed: bool, system: Path | None, mode: str | None
 ) -> NoReturn:
     """Write the plan that the options of `lab new` ask for, or list the shipped ones."""
-    from lab.plan.plan_template import new_plan
-    from lab.plan.shipped_plans import render_plans, shipped_text
-    from lab.plan.synonyms import nearest
-    from lab.systems.registry import product_named
-
     name = system_named(str(system or ""))
     if name and not is_system(name):
         raise PlanError(f"--system {name}: no such system, and no file NAME.py or NAME.yml{nearest(name, ENTRIES)}")
@@ -160,8 +155,6 @@ def _new_plan(
     elif source is not None or all_keys:
         raise click.UsageError(f"--system {name} and {'--all-keys' if all_keys else '--from'} exclude each other")
     else:
-        from lab.systems.system_files.templates import plan_for
-
         text = plan_for(file, name, mode or "")
     _write_new({file: text})
     end(ExitCode.VALID, f"wrote {file}; run it: lab run {path}")
@@ -169,8 +162,6 @@ def _new_plan(
 
 def _new_system(system: Path, plan: Path, source: str | None) -> NoReturn:
     """Write a system file and a plan that names it."""
-    from lab.systems.system_files.templates import first_plan, first_system_file
-
     if plan == system:
         raise PlanError(f"--system {system}: the plan needs another name than its system file")
     source = source and system_named(source)

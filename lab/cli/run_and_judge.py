@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -24,14 +24,36 @@ from lab.recording.rundir import RunDir
 from lab.show import Show, progress_display
 from lab.stages.results.run_folders import require_run
 from nemesis.parsing.suggest import similar, synonym
-
-if TYPE_CHECKING:
-    from checkers.results.verdict import Record, Verdict
-    from lab.plan.plan import Plan
-    from lab.recording.phases import OnPhaseEnd
-    from lab.run import RunResult
-    from lab.stages.checking.checked_plan import CheckedPlan
-    from lab.stages.checking.options import RunOptions
+lazy from checkers.history.builder import load_history
+lazy from checkers.results.verdict import Record, Verdict
+lazy from lab.cli.console import RUNS, RunPath
+lazy from lab.cli.doctor import features
+lazy from lab.cli.models.run_models import run_model
+lazy from lab.cli.options.files_as_plan import refuse_users_files
+lazy from lab.cli.plan_of_files import tables_with_files
+lazy from lab.cli.screens.model_hint import missing_model_text
+lazy from lab.cli.screens.result_screen import check_text, result_text
+lazy from lab.hosts.kernel.netns import NamespaceError
+lazy from lab.hosts.manifest import boot_id, clean, owner_of
+lazy from lab.hosts.privileges import abilities
+lazy from lab.hosts.privileges.abilities import REQUIRED
+lazy from lab.plan.other_system import for_system, with_default_release
+lazy from lab.plan.plan import Plan
+lazy from lab.plan.planfile import plan_tables, stands_for_default_plan
+lazy from lab.recording.merge import merge_again
+lazy from lab.recording.phases import OnPhaseEnd
+lazy from lab.run import RunResult, run_plan
+lazy from lab.stages.checking.checked_plan import CheckedPlan, check_plan, check_tables, plan_of_tables
+lazy from lab.stages.checking.machine import refuse_lacking
+lazy from lab.stages.checking.options import RunOptions, apply_options, default_tables, option_origins
+lazy from lab.stages.checking.upgrade import with_upgrade
+lazy from lab.stages.results.judged_run import check_words, judge_run
+lazy from lab.stages.results.settings import stored_plan
+lazy from lab.stages.results.stored_checks import stored_records
+lazy from lab.stages.results.stored_verdict import store_report, store_verdict, summary_of, unrepeated_checks
+lazy from lab.stages.results.trusted_code import code_in_files
+lazy from lab.stages.results.unplanned import refuse_unplanned
+lazy from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
 
@@ -43,10 +65,6 @@ def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True
     locates mistakes in the plan. A path as the plan's version counts as --version only if the plan `is_trusted`, since
     that program is executed. Raises PlanError.
     """
-    from lab.cli.options.files_as_plan import refuse_users_files
-    from lab.plan.other_system import for_system
-    from lab.plan.planfile import stands_for_default_plan
-
     if path is not None and stands_for_default_plan(path):
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
@@ -69,27 +87,17 @@ def _path_of_build(tables: Mapping[str, Any]) -> str | None:
 def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """Lay the options over the tables of a source, or over default ones. The returned source has the origins of the
     settings that this adds. Raises PlanError."""
-    from lab.stages.checking.options import apply_options, option_origins
-
     merged = apply_options(tables, options)
     source = replace(source, origins=option_origins(merged, options))
     if options.upgrade_to is None:
         return merged, source
-    from lab.stages.checking.upgrade import with_upgrade
-    from lab.systems.interface.plan_settings import added_by_lab
-
     upgraded = with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
     return upgraded, replace(source, origins={**source.origins, **added_by_lab(merged, upgraded)})
 
 
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
-    from lab.plan.other_system import with_default_release
-    from lab.stages.checking.options import default_tables
-
     if path is not None and options.files is not None:
-        from lab.cli.plan_of_files import tables_with_files
-
         return tables_with_files(path, options)
     if path is not None:
         return tables_of(path, options)
@@ -99,15 +107,11 @@ def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:
     """Return the plan of a file or name, or an empty one, with the options laid over it. Raises PlanError."""
-    from lab.stages.checking.checked_plan import plan_of_tables
-
     return plan_of_tables(*tables_of(path, options))
 
 
 def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], Source]:
     """Read the tables of the plan that is stored in a run's folder, or of a plan's file. Raises PlanError."""
-    from lab.stages.results.unplanned import refuse_unplanned
-
     if path.is_dir():
         refuse_unplanned(RunDir(path))
     source = read_source(RunDir(path).plan, folder=path) if path.is_dir() else read_source(find_plan(path))
@@ -125,8 +129,6 @@ def run_and_report(
     verbose: bool = False,
 ) -> tuple[ExitCode, str]:
     """Carry out `lab run`: read the plan, run it, and render the verdict."""
-    from lab.stages.checking.checked_plan import check_tables
-
     tables, source = tables_to_run(path, options)
     result = carry_out_checked(check_tables(tables, source), out, show=show or progress_display(), began=began)
     return verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose)
@@ -139,15 +141,11 @@ def verdict_output(
     code = VERDICT_EXIT[verdict.valid.word]
     if as_json:
         return code, json_text(verdict, folder, planted(plan))
-    from lab.cli.screens.result_screen import result_text
-
     return code, result_text(verdict, folder, verbose=verbose, expected=plan.judge.expect)
 
 
 def carry_out(plan: Plan, out: Path, *, show: Show | None = None, began: float | None = None) -> RunResult:
     """Check and run a plan. Raises PlanError, SetupError."""
-    from lab.stages.checking.checked_plan import check_plan
-
     return carry_out_checked(check_plan(plan), out, show=show, began=began)
 
 
@@ -161,11 +159,6 @@ def carry_out_checked(
     replayed: RunDir | None = None,
 ) -> RunResult:
     """Run a plan that was checked. If the machine refuses something, the SetupError says what."""
-    from lab.hosts.kernel.netns import NamespaceError
-    from lab.plan.planfile import plan_tables
-    from lab.run import run_plan
-    from lab.stages.checking.machine import refuse_lacking
-
     refuse_lacking(checked.plan)
     try:
         return run_plan(checked, out, show, began=began, on_phase_end=on_phase_end, replayed=replayed)
@@ -187,9 +180,6 @@ def history_of(path: Path) -> Path:
     A run that was killed left only the journals of its processes. They are merged now, unless the machine went down in
     the meantime: then the journals may lack events that were not synced.
     """
-    from lab.hosts.manifest import boot_id, owner_of
-    from lab.recording.merge import merge_again
-
     if not path.is_dir():
         return path
     history = path / HISTORY
@@ -227,8 +217,6 @@ def check_history(
     code = VERDICT_EXIT[verdict.valid.word]
     if as_json:
         return code, json_text(verdict, folder)
-    from lab.cli.screens.result_screen import check_text, result_text
-
     text = result_text(verdict, folder, verbose=verbose and not only)
     return code, "\n\n".join([text, *(check_text(verdict, Path(name).name) for name in only)])
 
@@ -241,12 +229,6 @@ def judge_history(
     With the list `stored`, a check whose code is not given keeps its stored record, which is appended to the list.
     Returns the verdict, and the run's folder if the history belongs to one. Raises PlanError.
     """
-    from checkers.history.builder import load_history
-    from lab.cli.models.run_models import run_model
-    from lab.stages.results.judged_run import check_words, judge_run
-    from lab.stages.results.stored_checks import stored_records
-    from lab.stages.results.trusted_code import code_in_files
-
     check_files = [name for name in only if is_check_file(name)]
     only = [name for name in only if not is_check_file(name)]
     for name in only:
@@ -261,8 +243,6 @@ def judge_history(
             stored += stored_records(RunDir(path.parent), history.meta, trusted)
         verdict = judge_run(path.parent, trusted, history=history, only=only or None, stored=stored or ())
     except HistoryError as error:
-        from lab.cli.screens.model_hint import missing_model_text
-
         if folder is None and (request := missing_model_text(path)):
             raise PlanError(request) from None
         hint = "; a history of another harness is judged as a model: lab check FILE --model fifo-queue, register, …"
@@ -279,8 +259,6 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 
     A single argument may name a run or a check. Raises PlanError for an unknown name.
     """
-    from lab.cli.console import RUNS, RunPath
-
     if check is None and (run in known_words() or is_check_file(run or "")):
         check = run
         run = None
@@ -296,8 +274,6 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
 def show_run(path: Path, check: str | None, model: str | None = None, check_files: Sequence[str] = ()) -> str:
     """Carry out `lab show`: render one check in full, or all tables of a run. Only `check_files` and `model` are
     executed; the user's other checks have their stored results."""
-    from lab.cli.screens.result_screen import check_text, result_text
-
     only = () if check is None or is_check_file(check) else (check,)
     if only and code_of(only[0]) == CheckCode.PROGRESS_WITH_QUORUM:
         # Asked for alone, it would demand progress even of a system that promises none, unlike the run's verdict.
@@ -325,14 +301,6 @@ def report_again(
     check_files: Sequence[str] = (),
 ) -> tuple[ExitCode, str]:
     """Carry out `lab report`: judge a run again and replace its verdict and report."""
-    from checkers.history.builder import load_history
-    from lab.cli.models.run_models import run_model
-    from lab.cli.screens.result_screen import result_text
-    from lab.stages.results.judged_run import judge_run
-    from lab.stages.results.settings import stored_plan
-    from lab.stages.results.stored_verdict import store_report, store_verdict, unrepeated_checks
-    from lab.stages.results.trusted_code import code_in_files
-
     folder = RunDir(path.resolve())
     if not folder.path.is_dir():
         raise PlanError(f"{path} is not a run: there is no such folder")
@@ -368,8 +336,6 @@ def planted(plan: Plan) -> tuple[str, ...]:
 
 def json_text(verdict: Verdict, folder: RunDir | None, flaws: Sequence[str] = ()) -> str:
     """Render the verdict as JSON: first the summary, which is the same for all judging commands, then details."""
-    from lab.stages.results.stored_verdict import summary_of
-
     value = {**summary_of(verdict, folder).to_json(), **verdict.details_json()}
     if flaws:
         value["flaws"] = list(flaws)
@@ -378,24 +344,19 @@ def json_text(verdict: Verdict, folder: RunDir | None, flaws: Sequence[str] = ()
 
 def doctor_text() -> tuple[ExitCode, str]:
     """Carry out `lab doctor`: list the features of the lab, with what this machine lacks for them."""
-    from lab.cli.doctor import features
-    from lab.hosts.privileges.abilities import REQUIRED, missing
-
     lines = []
     for feature, lacking in features():
         mark = "✓" if not lacking else "–" if feature.is_optional else "✗"
         lines.append(f"  {mark} {feature.name:<25} {feature.purpose}")
         if lacking:
             lines.append(f"      {lacking}")
-    if missing(*REQUIRED):
+    if abilities.missing(*REQUIRED):
         return ExitCode.SETUP_FAILED, "\n".join(["This machine cannot run clusters:", "", *lines])
     return ExitCode.VALID, "\n".join(["This machine can run clusters:", "", *lines])
 
 
 def clean_text() -> str:
     """Carry out `lab clean`: remove leftovers of labs that ended, and list them."""
-    from lab.hosts.manifest import clean
-
     lines = []
     for cleaned in clean():
         if cleaned.alive:

@@ -34,6 +34,36 @@ from lab.plan.system_names import names_text
 from lab.plan.workload_catalogue import workload_names
 from lab.stages.results.cpu_tuning import tuned_for_computing, tuned_for_short_command
 from nodes.output_files import Output
+lazy from checkers.linearizability.formats.history_files import find_history
+lazy from checkers.results.reasons import SentenceKind
+lazy from lab.batch.repeatable_plans import replay_plan
+lazy from lab.batch.repeated_runs import replay as replay_often
+lazy from lab.cli import run_and_judge
+lazy from lab.cli.batches.comparison_cells import cell_drafts
+lazy from lab.cli.models.check_model import CheckOptions, check_model, minimal_path
+lazy from lab.cli.models.run_models import meta_of_calls
+lazy from lab.cli.options.compared_by_plan import cuts_of_plan, varied_by_plan
+lazy from lab.cli.run_and_judge import (
+    HISTORY,
+    carry_out_checked,
+    check_history,
+    history_of,
+    parse_show_arguments,
+    show_run,
+    tables_to_replay,
+    tables_to_run,
+    verdict_output,
+)
+lazy from lab.cli.screens.newer_work import print_newer_work
+lazy from lab.cli.stored_rows import stored_story
+lazy from lab.recording.rundir import RunDir
+lazy from lab.show import progress_display
+lazy from lab.stages.checking.checked_plan import check_plan, check_tables, plan_of_tables
+lazy from lab.stages.checking.options import RunOptions
+lazy from lab.stages.checking.reachable_gates import refuse_unreachable_gates
+lazy from lab.stages.preview import checked_preview
+lazy from lab.stages.results.run_folders import require_run
+lazy from lab.systems.fetching import fetch_missing
 
 _RUN_SECTIONS = {
     "The cluster": "--system --version --mode --set --replicas --groups --namesrvs --role --proxies --latency "
@@ -54,8 +84,6 @@ _check_files_option = click.option(
 
 
 def _pop_comparison(plan: Path | None, options: dict[str, Any]) -> ComparisonOptions | None:
-    from lab.cli.options.compared_by_plan import cuts_of_plan, varied_by_plan
-
     comparison = pop_comparison(options, plan_varies=bool(varied_by_plan(plan)), plan_cuts=cuts_of_plan(plan))
     if options.get("files") and not (comparison and comparison.cuts):
         raise PlanError(f"only a partition matrix takes files after its plan: lab run partitions {options['files']}")
@@ -67,18 +95,11 @@ def _pop_comparison(plan: Path | None, options: dict[str, Any]) -> ComparisonOpt
 def _fetch(
     plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: bool, offline: bool, **options: Any
 ) -> None:
-    from lab.cli.run_and_judge import tables_to_run
-    from lab.stages.checking.checked_plan import plan_of_tables
-    from lab.stages.checking.options import RunOptions
-    from lab.systems.fetching import fetch_missing
-
     comparison = _pop_comparison(plan, options)
     if offline or (comparison and comparison.scheduler):
         return
     with downloads_allowed(), contextlib.suppress(PlanError):  # the command reports it with all other mistakes
         if comparison:
-            from lab.cli.batches.comparison_cells import cell_drafts
-
             cells, _ = cell_drafts(plan, RunOptions(**options), comparison.vary, comparison.seed_count)
             plans = [plan_of_tables(cell.tables, cell.source) for cell in cells]
         else:
@@ -88,11 +109,6 @@ def _fetch(
 
 
 def _check_plan(plan: Path | None, **asked: Any) -> None:
-    from lab.cli.batches.comparison_cells import cell_drafts
-    from lab.stages.checking.checked_plan import plan_of_tables
-    from lab.stages.checking.options import RunOptions
-    from lab.stages.checking.reachable_gates import refuse_unreachable_gates
-
     options = {field.name: asked[field.name] for field in fields(RunOptions) if field.name in asked}
     cells, _ = cell_drafts(plan, RunOptions(**options), asked["vary"])
     for cell in cells:
@@ -190,9 +206,6 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     """
     if dry_run:
         click.get_current_context().with_resource(tuned_for_short_command())
-    from lab.cli.run_and_judge import run_and_report, tables_to_run
-    from lab.stages.checking.options import RunOptions
-
     comparison = _pop_comparison(plan, options)
     if comparison and comparison.cuts:
         with tuned_for_computing():
@@ -205,20 +218,18 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
 
         end(*run_comparison(plan, RunOptions(**options), comparison, out, as_json=as_json, dry_run=dry_run))
     if dry_run:
-        from lab.stages.preview import checked_preview
-
         end(ExitCode.VALID, checked_preview(*tables_to_run(plan, RunOptions(**options)), as_json=as_json))
     if not tables_to_run(plan, RunOptions(**options))[0].get("simulated"):
         enter_namespace()
-    code, text = run_and_report(plan, RunOptions(**options), out, as_json=as_json, began=BEGAN, verbose=verbose)
+    code, text = run_and_judge.run_and_report(
+        plan, RunOptions(**options), out, as_json=as_json, began=BEGAN, verbose=verbose
+    )
     end(code, text)
 
 
 def _minimal_history(asked: Mapping[str, Any]) -> list[Output]:
     if not asked["minimize"]:
         return []
-    from lab.cli.models.check_model import minimal_path
-
     return [Output("--minimize", minimal_path(_history(asked["history"])), MINIMAL_HISTORY)]
 
 
@@ -291,16 +302,10 @@ def show(run: str | None, check: str | None, model: str | None, check_files: tup
 
     With a message's ID from `lab export`, tell what happened to it. Ends with 0 whatever the verdict is.
     """
-    from lab.cli.run_and_judge import parse_show_arguments, show_run
-    from lab.cli.screens.newer_work import print_newer_work
-    from lab.recording.rundir import RunDir
-
     click.get_current_context().with_resource(tuned_for_computing())
     try:
         path, shown_check = parse_show_arguments(run, check)
     except PlanError as error:  # the last argument is no run and no check, but it may be a message
-        from lab.cli.stored_rows import stored_story
-
         if run is None:
             raise
         run_name, row_id = ("latest", run) if check is None else (run, check)
@@ -324,9 +329,9 @@ def show(run: str | None, check: str | None, model: str | None, check_files: tup
 @_check_files_option
 def report(folder: Path, verbose: bool, as_json: bool, model: str | None, check_files: tuple[str, ...]) -> None:
     """Judge a run again and write its report.html anew."""
-    from lab.cli.run_and_judge import report_again
-
-    code, text = report_again(folder, as_json=as_json, verbose=verbose, model=model, check_files=check_files)
+    code, text = run_and_judge.report_again(
+        folder, as_json=as_json, verbose=verbose, model=model, check_files=check_files
+    )
     end(code, text)
 
 
@@ -343,14 +348,6 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
     Faults repeat their recorded targets, partitions and crash states where the nodes' roles allow it. The result names
     those that differ. Programs that the plan names start only with your consent: on a terminal, or by --yes.
     """
-    from checkers.results.reasons import SentenceKind
-    from lab.batch.repeatable_plans import replay_plan
-    from lab.cli.run_and_judge import carry_out_checked, tables_to_replay, verdict_output
-    from lab.recording.rundir import RunDir
-    from lab.show import progress_display
-    from lab.stages.checking.checked_plan import check_plan, check_tables, plan_of_tables
-    from lab.stages.results.run_folders import require_run
-
     if not folder.is_file():  # the name of a run, also where a shipped plan has the same name
         folder = require_run(str(folder), RUNS).path
     tables, source = tables_to_replay(folder)
@@ -361,8 +358,6 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
     replayed = RunDir(folder.resolve()) if folder.is_dir() else None
     repeating = plan if replayed is None else replay_plan(replayed, plan, times)
     if times > 1:
-        from lab.batch.repeated_runs import replay as replay_often
-
         with sigterm_as_interrupt():
             end(*replay_often(repeating, times, out, progress_display(), as_json=as_json, replayed=replayed))
     carry_out = partial(carry_out_checked, out=out, began=BEGAN, replayed=replayed)
@@ -393,15 +388,8 @@ def check_any(
         if model_options:
             name = next(iter(model_options)).replace("_", "-")
             raise PlanError(f"--{name} needs --model: without one the lab's own checkers judge a run's history")
-        from lab.cli.run_and_judge import check_history
-
         return check_history(path, only, as_json=as_json, verbose=verbose)
-    from lab.cli.models.check_model import CheckOptions, check_model
-    from lab.cli.models.run_models import meta_of_calls
-
     if model_options.keys() == {"model"} and meta_of_calls(_history(path)):
-        from lab.cli.run_and_judge import check_history
-
         return check_history(path, only, as_json=as_json, verbose=verbose, model=model_options["model"])
     if only:
         raise PlanError("--checker and --model exclude each other: a model is judged alone")
@@ -412,7 +400,4 @@ def _history(path: Path) -> Path:
     """Return the history file of a run's folder. A folder of another harness stays as it is. Raises PlanError."""
     if not path.is_dir():
         return path
-    from checkers.linearizability.formats.history_files import find_history
-    from lab.cli.run_and_judge import HISTORY, history_of
-
     return path if find_history(path) and not (path / HISTORY).exists() else history_of(path)

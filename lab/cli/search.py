@@ -2,19 +2,27 @@
 
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 from click.core import ParameterSource
+lazy import msgspec
 
 from lab.cli.console import end, enter_namespace, out_option, parse_time
 from lab.errors import PlanError
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.interrupts import sigterm_as_interrupt
-
-if TYPE_CHECKING:
-    from lab.plan.duration import Duration
-    from lab.plan.mistakes import Source
+lazy from checkers.text.passwords import masked_command
+lazy from lab.batch.real_search import result_text
+lazy from lab.batch.real_search.file_coverage import CrashSeeds
+lazy from lab.batch.real_search.search import Limits
+lazy from lab.cli.batches.real_search_run import run_real_search
+lazy from lab.cli.batches.search_run import SearchOptions, render_json, render_text, run_search, tables_to_search
+lazy from lab.plan.duration import Duration
+lazy from lab.plan.mistakes import Source
+lazy from lab.plan.plan import MASTER_SLAVE, ClusterTable
+lazy from lab.show import progress_display
+lazy from lab.stages.checking.options import RunOptions
 
 SIMULATED_SEEDS: Final = 100
 REAL_WITHIN: Final = "15m"
@@ -140,10 +148,6 @@ def search(
     On real servers it exits with 1 for a finding, 0 without one, and 3 if fewer than half of the runs had a verdict, or
     an unknown run lacked messages or did not recover.
     """
-    from lab.cli.batches.search_run import SearchOptions, render_json, render_text, run_search, tables_to_search
-    from lab.plan.plan import MASTER_SLAVE, ClusterTable
-    from lab.stages.checking.options import RunOptions
-
     overrides = {key: asked.pop(key) for key in PLAN_OPTIONS}
     if plan is None and overrides["system"] is None and not real_nodes:
         raise click.UsageError("name a system or a plan: lab search --system nats --version 2.10.22")
@@ -168,16 +172,6 @@ def search(
 
 
 def _search_real_servers(tables: dict[str, Any], source: Source, out: Path, *, as_json: bool, **asked: Any) -> None:
-    import msgspec
-
-    from checkers.text.passwords import masked_command
-    from lab.batch.real_search.file_coverage import CrashSeeds
-    from lab.batch.real_search.result_text import render_text
-    from lab.batch.real_search.search import Limits
-    from lab.cli.batches.real_search_run import run_real_search
-    from lab.plan.duration import Duration
-    from lab.show import progress_display
-
     if not asked["real"]:
         raise PlanError("--no-real is for a simulated search, and this one runs on real servers")
     if asked["scheduler"] is None:
@@ -198,4 +192,4 @@ def _search_real_servers(tables: dict[str, Any], source: Source, out: Path, *, a
             result = run_real_search(tables, source, limits, out, show, command=command, **options)
     finally:
         show.close()
-    end(result.exit_code, msgspec.json.encode(result).decode() if as_json else render_text(result))
+    end(result.exit_code, msgspec.json.encode(result).decode() if as_json else result_text.render_text(result))

@@ -11,6 +11,23 @@ import click
 from lab.cli.console import RUNS, end, out_option
 from lab.cli.options.output_options import COMPARISON_PAGE, OutputFile, WritingCommand
 from lab.errors import ExitCode
+lazy from checkers.text.escaping import visible
+lazy from lab.cli.screens.newer_work import print_newer_work
+lazy from lab.stages.results import browser
+lazy from lab.stages.results.assessments import assessment_page, runs_to_list, stored_assessments
+lazy from lab.stages.results.browser import show_assessment, show_page
+lazy from lab.stages.results.comparison import compare as compared
+lazy from lab.stages.results.comparison_page import write_page
+lazy from lab.stages.results.index_page import write_index
+lazy from lab.stages.results.run_folders import folders_without_run, require_run
+lazy from lab.stages.results.stored_comparisons import comparison_page, stored_comparisons
+lazy from lab.stages.results.text_tables import (
+    assessments_text,
+    comparison_text,
+    comparisons_text,
+    runs_json,
+    runs_text,
+)
 
 SHOWN = 20
 
@@ -30,16 +47,8 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     Other commands take a run by the name that is printed here, by its plan's name (the newest run of the plan), or as
     latest or previous. The folder's index.html shows the same with links to the reports.
     """
-    from lab.stages.results.assessments import runs_to_list, stored_assessments
-    from lab.stages.results.index_page import write_index
-    from lab.stages.results.run_folders import folders_without_run
-    from lab.stages.results.stored_comparisons import stored_comparisons
-    from lab.stages.results.text_tables import assessments_text, comparisons_text, runs_json, runs_text
-
     stored_runs = write_index(out)
     if other_folders := folders_without_run(out):
-        from checkers.text.escaping import visible
-
         click.echo(
             f"lab: these folders contain no run: {visible(', '.join(str(out / name) for name in other_folders))}",
             err=True,
@@ -75,14 +84,8 @@ def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
     By default the latest run is compared with the previous one. To run a plan with several settings, use
     `lab run --vary`.
     """
-    from lab.stages.results.comparison import compare as compared
-    from lab.stages.results.run_folders import require_run
-    from lab.stages.results.text_tables import comparison_text
-
     comparison = compared(require_run(first, RUNS).path, require_run(second, RUNS).path)
     if page is not None:
-        from lab.stages.results.comparison_page import write_page
-
         write_page(comparison, page)
     if as_json:
         end(ExitCode.VALID, json.dumps(comparison.to_json(), indent=1))
@@ -96,12 +99,6 @@ def open_(name: str | None) -> None:
 
     By default it is the latest run, or the assessment or comparison that this run belongs to.
     """
-    from lab.cli.screens.newer_work import print_newer_work
-    from lab.stages.results.assessments import assessment_page
-    from lab.stages.results.browser import show_assessment, show_page, show_report
-    from lab.stages.results.run_folders import require_run
-    from lab.stages.results.stored_comparisons import comparison_page
-
     if (page := assessment_page(name, RUNS)) is not None:
         if name is None:
             print_newer_work(page, RUNS)
@@ -113,7 +110,7 @@ def open_(name: str | None) -> None:
     folder = require_run(name or "latest", RUNS)
     if name in (None, "latest"):
         print_newer_work(folder.history, RUNS)
-    end(ExitCode.VALID, show_report(folder))
+    end(ExitCode.VALID, browser.show_report(folder))
 
 
 def _terminal_width() -> int | None:

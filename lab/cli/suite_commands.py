@@ -14,6 +14,13 @@ from lab.cli.options.run_options import simulated_option
 from lab.errors import ExitCode
 from lab.interrupts import sigterm_as_interrupt
 from nodes.output_files import Output
+lazy from lab.batch.drills.catalogue import drills_named
+lazy from lab.batch.drills.figures import PUBLISHED, read_columns
+lazy from lab.batch.drills.rendering import render_list
+lazy from lab.cli.batches.drills_run import fetch_servers, possible_plans, run_drills
+lazy from lab.cli.batches.scenarios import list_text, read_scenarios, run_scenario, select_cells
+lazy from lab.cli.batches.suite_run import SuiteRequest, run_suite
+lazy from lab.stages.checking.options import RunOptions
 
 system_option = click.option("--system", help="System under test: python (built-in broker) or rocketmq (Apache's).")
 version_option = click.option("--version", metavar="VERSION|DIR", help="Release of system rocketmq.")
@@ -27,15 +34,10 @@ def scenario() -> None:
 @scenario.command("list")
 def scenario_list() -> None:
     """List all scenarios, with the verdicts that brokerlab's own nodes must reach."""
-    from lab.cli.batches.scenarios import list_text, read_scenarios
-
     end(ExitCode.VALID, list_text(read_scenarios()))
 
 
 def _check_scenario(name: str, configuration: str | None, out: Path, as_json: bool, **options: Any) -> None:
-    from lab.cli.batches.scenarios import read_scenarios
-    from lab.stages.checking.options import RunOptions
-
     scenarios = read_scenarios()
     chosen = scenarios.scenario(name)
     scenarios.plan(chosen, configuration or chosen.default, RunOptions(**options))
@@ -59,9 +61,6 @@ def _check_scenario(name: str, configuration: str | None, out: Path, as_json: bo
 @offers_simulation(_check_scenario)
 def scenario_run(name: str, configuration: str | None, out: Path, as_json: bool, **options: Any) -> None:
     """Run one scenario in one configuration; exits with 0 if the verdict is the expected one."""
-    from lab.cli.batches.scenarios import run_scenario
-    from lab.stages.checking.options import RunOptions
-
     if not options["simulated"]:
         enter_namespace()
     end(*run_scenario(name, configuration, out, RunOptions(**options), as_json=as_json))
@@ -75,19 +74,10 @@ def drills(names: tuple[str, ...], language: str) -> None:
 
     This starts nothing. `lab run drills/NAME` runs one drill, and `lab suite --drills` all of them.
     """
-    from lab.batch.drills.catalogue import drills_named
-    from lab.batch.drills.figures import PUBLISHED, read_columns
-    from lab.batch.drills.rendering import render_list
-
     end(ExitCode.VALID, render_list(drills_named(names), read_columns(PUBLISHED), language))
 
 
 def _check_suite(of_drills: bool, only: tuple[str, ...], **asked: Any) -> None:
-    from lab.batch.drills.catalogue import drills_named
-    from lab.cli.batches.drills_run import possible_plans
-    from lab.cli.batches.scenarios import read_scenarios, select_cells
-    from lab.stages.checking.options import RunOptions
-
     options = RunOptions(system=asked["system"], version=asked["version"], simulated=asked["simulated"])
     if of_drills:
         possible_plans(drills_named(only), options)
@@ -97,9 +87,6 @@ def _check_suite(of_drills: bool, only: tuple[str, ...], **asked: Any) -> None:
 
 def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
     if of_drills and not (offline or asked["simulated"] or asked["scheduler"]):
-        from lab.cli.batches.drills_run import fetch_servers
-        from lab.stages.checking.options import RunOptions
-
         with downloads_allowed():
             fetch_servers(asked["only"], RunOptions(system=asked["system"], version=asked["version"]))
 
@@ -140,9 +127,6 @@ def suite(out: Path, of_drills: bool, only: tuple[str, ...], as_markdown: bool, 
 
     Continues an interrupted call with the same options. Exits with 0 if every cell is as expected.
     """
-    from lab.cli.batches.drills_run import run_drills
-    from lab.cli.batches.suite_run import SuiteRequest, run_suite
-
     if not asked["simulated"]:
         enter_namespace()
     run = run_drills if of_drills else run_suite

@@ -8,6 +8,11 @@ import click
 from lab.cli.console import end, enter_namespace, out_option
 from lab.errors import ExitCode
 from lab.plan.system_names import SHIPPED_SYSTEMS, is_system
+lazy from lab.cli.run_and_judge import tables_of
+lazy from lab.cli.system_trial import WrongMethodError, has_idle_consumer, try_contract
+lazy from lab.show import progress_display
+lazy from lab.stages.checking.checked_plan import check_tables
+lazy from lab.stages.checking.options import RunOptions
 
 HELP = f"""\
 Try each method of a system file: start, create, send, read, consume, kill the leader, read again.
@@ -27,12 +32,6 @@ method is wrong; the output names it.
 @out_option
 def try_system(system: str, out: Path, **options: Any) -> None:
     """Try a system file, and end with the exit code of the trial."""
-    from lab.cli.run_and_judge import tables_of
-    from lab.cli.system_trial import WrongMethodError, has_idle_consumer, try_contract
-    from lab.show import progress_display
-    from lab.stages.checking.checked_plan import check_tables
-    from lab.stages.checking.options import RunOptions
-
     enter_namespace()
     if is_system(system):
         tables, source = tables_of(None, RunOptions(system=system, **options))

@@ -11,6 +11,9 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
+lazy from jinja2 import StrictUndefined, TemplateError
+lazy from jinja2.sandbox import SandboxedEnvironment
+
 from lab.errors import PlanError
 from lab.monitor.alerts import Alert, time_text
 from lab.monitor.http_post import HttpAnswer
@@ -188,9 +191,6 @@ def _render_for_slack(text: str) -> str:
 
 
 def _template_renderer(text: str) -> Callable[[Alert], str]:
-    from jinja2 import StrictUndefined, TemplateError
-    from jinja2.sandbox import SandboxedEnvironment
-
     try:
         template = SandboxedEnvironment(undefined=StrictUndefined).from_string(text)
         example = template.render(Alert("no_master", 'a "name"', "a\ncause", "advice", 0.0).to_json())

@@ -14,6 +14,7 @@ from lab.plan.plan import WRITTEN, Plan
 from nodes.config.broker import BrokerConfig
 from nodes.config.keys_without_effect import BROKER_KEYS_WITHOUT_EFFECT, NAMESRV_KEYS_WITHOUT_EFFECT
 from nodes.config.namesrv import NamesrvConfig
+lazy from nodes.proxy.config import ProxyConfig
 
 MASTER_KEYS: Final = ("brokerRole",)
 """Properties that apply only to nodes that start as master."""
@@ -130,6 +131,4 @@ def property_table(key: str) -> str | None:
         return "broker"
     if key in _properties(NamesrvConfig):
         return "namesrv"
-    from nodes.proxy.config import ProxyConfig  # imported late, since few plans have such a key
-
     return "proxy" if any(field.metadata["key"] == key for field in dataclasses.fields(ProxyConfig)) else None

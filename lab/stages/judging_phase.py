@@ -3,7 +3,7 @@
 import shlex
 import time
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.errors import InterruptedJudgingError
 from lab.recording.merge import merge_journals, remove_journals
@@ -11,9 +11,10 @@ from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.stages.results.cpu_tuning import tuned_for_computing
 from lab.stages.results.trusted_code import TrustedCode
-
-if TYPE_CHECKING:
-    from checkers.results.verdict import Verdict
+lazy from checkers.history.builder import load_history
+lazy from checkers.results.verdict import Verdict
+lazy from lab.stages.results.judged_run import judge_run
+lazy from lab.stages.results.stored_verdict import store_first_verdict
 
 SHOWN_AFTER_S: Final = 2.0  # the steps of a shorter judging are not shown
 
@@ -25,10 +26,6 @@ def judge_recording(folder: RunDir, sizes: Mapping[str, int], trusted: TrustedCo
     Also writes verdict.json and report.html. ``sizes`` has each journal's expected bytes. Raises SetupError for a
     damaged journal. The journals are deleted only after all their events were read from the history.
     """
-    from checkers.history.builder import load_history  # imported late: numpy and the templates would delay the start
-    from lab.stages.results.judged_run import judge_run
-    from lab.stages.results.stored_verdict import store_first_verdict
-
     began_s = time.monotonic()
 
     def progress(step: str) -> None:

@@ -18,6 +18,8 @@ from lab.stages.checking.reachable_gates import gate_warnings, refuse_unreachabl
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.journaling.run_recording import with_copied_system_file
 from lab.stages.planned_run import Run
+lazy from lab.simulation.infrastructure import SimulatedInfrastructure
+lazy from lab.stages.faults.recorded_faults import RecordedFaults
 
 
 def new_run(
@@ -40,8 +42,6 @@ def new_run(
         recorded = None
         refuse_unreachable_gates(checked.plan)
     else:
-        from lab.stages.faults.recorded_faults import RecordedFaults
-
         recorded = RecordedFaults.read(replayed)  # before the link `latest` moves
     _show_remarks(checked, show)
     folder = _prepare_folder(checked.plan, out)
@@ -92,8 +92,6 @@ def _simulated_run(checked: CheckedPlan, folder: RunDir, show: Show, began: floa
 
     With ``keeps_stores``, the simulated disks are written to the run's folder.
     """
-    from lab.simulation.infrastructure import SimulatedInfrastructure  # only simulated runs need it
-
     simulation = SimulatedInfrastructure(checked.plan, checked.topology, folder, checked.seed)
     simulation.writes_stores = keeps_stores
     show.line("simulated: all nodes and clients run in this process, and all times are virtual")

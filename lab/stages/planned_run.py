@@ -9,7 +9,6 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -44,10 +43,12 @@ from lab.systems import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.targets import names_clients
-
-if TYPE_CHECKING:
-    from lab.stages.faults.recorded_faults import RecordedFaults
-    from lab.stages.loading.service_watch import ServiceWatch
+lazy from lab.recording.injections import injections
+lazy from lab.stages.faults.adaptive_faults import AdaptiveFaults
+lazy from lab.stages.faults.recorded_faults import RecordedFaults
+lazy from lab.stages.faults.user_faults import ClusterUserFaults
+lazy from lab.stages.loading.service_watch import ServiceWatch
+lazy from lab.stages.results.index_page import write_index
 
 
 @dataclass(slots=True)
@@ -158,8 +159,6 @@ class Run:
     def finish(self, out: Path) -> None:
         """After the judging, write phases.json and the index page of the runs in ``out``. If the cluster has worked,
         let the product cache what shortens its next start."""
-        from lab.stages.results.index_page import write_index  # imported late, since it would delay the start
-
         if self._phase_meter is not None:
             self._phase_meter.end(Phase.JUDGING)
             with contextlib.suppress(OSError):  # no verdict depends on it
@@ -205,8 +204,6 @@ class Run:
         if cluster.commands is not None:
             cluster.commands.check(self._faults)  # validates the commands that the plan will run
             if self.plan.files:
-                from lab.stages.faults.user_faults import ClusterUserFaults  # imported late, since few plans have files
-
                 cluster.user_faults = user_faults = ClusterUserFaults(cluster, cluster.commands, self.show.line)
                 cluster.at_close.append(user_faults.heal_remaining)
         await record_odd_settings(cluster, self.recording.record, self.show)  # those that differ from the plan
@@ -261,8 +258,6 @@ class Run:
         """
         load = self._load
         if self.plan.awaits_service or self.plan.nemesis.situations:  # situations are scripted sequences of faults
-            from lab.stages.loading.service_watch import ServiceWatch
-
             return ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
         return None
 
@@ -296,8 +291,6 @@ class Run:
         """If this run is a replay, record which of its faults were not those of the replayed run."""
         if self.replayed is None:
             return
-        from lab.recording.injections import injections
-
         if differences := self.replayed.differences(injections(self.folder)):
             self.recording.record.note("replay-differs", {"release": self.replayed.release, "faults": differences})
 
@@ -317,8 +310,6 @@ class Run:
         if not self.plan.nemesis.adaptive:
             await scheduler.run(load.clock)
             return
-        from lab.stages.faults.adaptive_faults import AdaptiveFaults  # imported late, since few runs need it
-
         adaptive_faults = AdaptiveFaults(self.cluster, scheduler, load.clock, load.acknowledged, load.gates, load.waits)
         await adaptive_faults.run()
         # `schedule` returns the plan with the faults that were chosen.

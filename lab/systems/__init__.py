@@ -7,18 +7,12 @@ that which starts Kafka is built in `kafka.servers`. `lab.hosts.processes.superv
 only this package and `lab.plan` may ask which kind of system a plan names.
 """
 
-from typing import TYPE_CHECKING
-
 from lab.systems.registry import product_of as product_of
-
-if TYPE_CHECKING:  # help texts import the registry, and must not wait for more
-    from lab.plan.plan import Plan
-    from lab.plan.schedules.tolerated_faults import Envelope
+lazy from lab.plan.plan import Plan
+lazy from lab.plan.schedules.tolerated_faults import Envelope, envelope_for, with_operations
 
 
 def envelope_of(plan: Plan) -> Envelope:
     """Return the faults and operations that the system of a checked plan promises to survive with its settings."""
-    from lab.plan.schedules.tolerated_faults import envelope_for, with_operations
-
     claims = product_of(plan).claims(plan)
     return with_operations(envelope_for(claims), plan, claims)

@@ -20,6 +20,7 @@ from lab.show import Show
 from lab.systems.downloads.downloading import Needed, cache_root, only_download, reporting_to
 from lab.systems.interface.changes import changes_of
 from lab.systems.registry import product_named, product_of
+lazy from lab.systems.toolchains.jdk import fetch_java, fetched_jdk, java_of, java_program
 
 OFFLINE: Final = "BROKERLAB_OFFLINE"
 
@@ -76,8 +77,6 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
             _obtain(needed)
     number = plan.cluster.java if plan.cluster.system == ROCKETMQ else 0
     if (number or plan.load.client == "java") and (fetches := _fetches.get()):
-        from lab.systems.toolchains.jdk import fetch_java, fetched_jdk, java_of, java_program
-
         if plan.load.client == "java" and not java_program("javac"):
             with _download("a JDK for the Java client", fetches):
                 fetched_jdk()

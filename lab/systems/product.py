@@ -1,34 +1,36 @@
 """What the lab knows of a system before a cluster exists. `lab.systems.registry` finds the product of a plan."""
 
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from lab.plan.workload_catalogue import ClientNeed
 from lab.systems.interface.modes import Mode, mode_chosen_by, mode_named
+lazy from checkers.declarations.claims import Claims
+lazy from checkers.node_logs.traces import LossTrace, Recognized
+lazy from lab.errors import PlanError
+lazy from lab.infrastructure import Hosts
+lazy from lab.plan.aging_table import AgingSigns
+lazy from lab.plan.plan import Plan, names_folder
+lazy from lab.plan.settings.assignments import Origins
+lazy from lab.plan.settings.declared import Declarations
+lazy from lab.plan.settings.resolved import Resolved
+lazy from lab.plan.topology import Topology
+lazy from lab.recording.rundir import RunDir
+lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.downloads.downloading import Download, Needed
+lazy from lab.systems.downloads.program_files import digest_of_programs
+lazy from lab.systems.interface.changes import changed_plan, changes_of
+lazy from lab.systems.interface.contract import System
+lazy from lab.systems.interface.known_losses import KnownLoss
+lazy from lab.systems.system_files.calls.workload import FileWorkload
+lazy from lab.systems.system_files.system_file import SystemFile
+lazy from nemesis.catalogue import FaultSpec
+lazy from nemesis.levers.operator_levers import Change
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-
-    from checkers.declarations.claims import Claims
-    from checkers.node_logs.traces import LossTrace, Recognized
-    from lab.infrastructure import Hosts
-    from lab.plan.aging_table import AgingSigns
     from lab.plan.duration import Duration
     from lab.plan.mistakes import Mistake, Source
-    from lab.plan.plan import Plan
-    from lab.plan.settings.assignments import Origins
-    from lab.plan.settings.declared import Declarations
-    from lab.plan.settings.resolved import Resolved
-    from lab.plan.topology import Topology
-    from lab.recording.rundir import RunDir
-    from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.downloads.downloading import Download, Needed
-    from lab.systems.interface.contract import System
-    from lab.systems.interface.known_losses import KnownLoss
-    from lab.systems.system_files.calls.workload import FileWorkload
-    from lab.systems.system_files.system_file import SystemFile
-    from nemesis.catalogue import FaultSpec
-    from nemesis.levers.operator_levers import Change
 
 
 class RefusalLines(NamedTuple):
@@ -106,8 +108,6 @@ class Servers(Protocol):
     def build_checksums(self, plan: Plan) -> dict[str, str]:
         """Return the entries of [versions] for the user's own builds in a plan and its rolls: `build`, `build-2` and so
         on. Raises PlanError and SetupError."""
-        from lab.systems.interface.changes import changes_of
-
         if (download := self.download()) is None:
             return {}
         versions = dict.fromkeys([plan.cluster.version, *(change.version for _, change in changes_of(plan))])
@@ -152,8 +152,6 @@ class PlanMaking(Protocol):
 
     def declared_settings(self) -> Declarations:
         """Return the settings that the lab reasons about, as far as they are known without executing a user's file."""
-        from lab.plan.settings.declared import Declarations
-
         return Declarations()
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
@@ -283,9 +281,6 @@ class Running(Protocol):
     def programs_digest(self, plan: Plan) -> str:
         """Return a text that changes when the programs of a checked plan are rebuilt, so that a batch does not continue
         with the results of others. The default is for servers in a folder that the plan names as their version."""
-        from lab.plan.plan import names_folder
-        from lab.systems.downloads.program_files import digest_of_programs
-
         version = plan.cluster.version
         return digest_of_programs([str(Path(version).absolute())]) if version and names_folder(version) else ""
 
@@ -318,8 +313,6 @@ class Rolling(PlanMaking, Servers, Protocol):
 
     def version_to_return_to(self, plan: Plan) -> str:
         """Return the version with which a roll brings the nodes back to what they begin with. Raises PlanError."""
-        from lab.errors import PlanError
-
         download = self.download()
         if version := plan.cluster.version or (download.default_version if download else self.version(plan)):
             return version
@@ -331,8 +324,6 @@ class Rolling(PlanMaking, Servers, Protocol):
 
     def changed(self, plan: Plan, change: Change) -> Plan:
         """Return the plan of nodes that have got a change. Nothing is checked."""
-        from lab.systems.interface.changes import changed_plan
-
         return changed_plan(plan, change, self.resolved_settings(plan).declared, self.table_of_setting)
 
 

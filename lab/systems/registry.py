@@ -1,19 +1,15 @@
 """Finds the `Product` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
 
 import contextlib
+from collections.abc import Iterable, Sequence
 from functools import cache
 from importlib import import_module
-from typing import TYPE_CHECKING
 
 from lab.plan.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, is_compose_file, is_system_file, system_named
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-
-    from checkers.node_logs.traces import LossTrace, Recognized
-    from lab.plan.plan import Plan
-    from lab.systems.interface.known_losses import KnownLoss
-    from lab.systems.product import Product
+lazy from checkers.node_logs.traces import LossTrace, Recognized
+lazy from lab.plan.plan import Plan
+lazy from lab.systems.interface.known_losses import KnownLoss
+lazy from lab.systems.product import Product
 
 
 def product_of(plan: Plan) -> Product:

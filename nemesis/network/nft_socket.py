@@ -14,6 +14,8 @@ from contextlib import AbstractContextManager
 from enum import IntEnum
 from typing import Any, Final, NamedTuple
 
+lazy from pyroute2.netlink.nfnetlink import nftsocket
+
 from nemesis.world import LeverError
 
 Namespace = Callable[[], AbstractContextManager[None]]
@@ -146,8 +148,6 @@ def _batch_mark(kind: int) -> bytes:
 
 
 def _message_class(entity: Entity) -> Any:
-    from pyroute2.netlink.nfnetlink import nftsocket  # the import takes 0.2 s, so it is done only where it is needed
-
     return {
         Entity.TABLE: nftsocket.nft_table_msg,
         Entity.CHAIN: nftsocket.nft_chain_msg,

@@ -48,6 +48,7 @@ from nodes.store.errors import StoreCorrupt, StoreFailed, StoreRefused
 from nodes.store.flawed import make_store
 from nodes.store.store import MessageStore
 from nodes.topic_names import SCHEDULE_TOPIC
+lazy from nodes.acl.access_control import AccessControl
 
 __all__ = ["Broker", "StartRefused", "run", "store_config"]
 
@@ -163,8 +164,6 @@ class Broker:
         handle: Handler = self._handle
         access = None
         if config.acl_enable:
-            from nodes.acl.access_control import AccessControl  # only now: it brings a reader of YAML with it
-
             access = AccessControl(config.rocketmq_home, log)
             handle = access.guard(handle)
         idle_s = float(config.server_channel_max_idle_time_seconds)

@@ -8,7 +8,7 @@ import os
 import random
 import socket
 from collections.abc import Callable, Coroutine, Mapping
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 import msgspec
 
@@ -27,9 +27,7 @@ from nodes.log import EventLog
 from nodes.remoting.client import RemotingClient
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command, request
-
-if TYPE_CHECKING:
-    from nodes.remoting.server import Connection
+lazy from nodes.remoting.server import Connection
 
 __all__ = ["Client", "GroupMember"]
 

@@ -12,6 +12,8 @@ from nodes.config.load import ALL_INTERFACES
 from nodes.differences import STRICT_KEY
 from nodes.log import EventLog
 from nodes.remoting.server import ListenError
+lazy from nodes.proxy.config import ProxyConfig, load_proxy
+lazy from nodes.proxy.service import run
 
 __all__ = ["announce_proxy", "run_proxy", "serve_beside_broker"]
 
@@ -29,8 +31,6 @@ def run_proxy(
     if not proxy.is_installed():
         print_line(f"the proxy needs libraries that are missing; {proxy.INSTALL_ADVICE}")
         return EXIT_MACHINE
-    from nodes.proxy.config import ProxyConfig, load_proxy
-    from nodes.proxy.service import run
 
     def load() -> tuple[Loaded[ProxyConfig], str]:
         loaded = load_proxy(path, overrides, as_rocketmq=as_rocketmq)
@@ -45,9 +45,6 @@ async def serve_beside_broker(path: Path | None, broker: BrokerConfig, log: Even
     if not proxy.is_installed():
         print_line(f"--enable-proxy: gRPC clients cannot connect, all others can; {proxy.INSTALL_ADVICE}")
         return
-    from nodes.proxy.config import load_proxy
-    from nodes.proxy.service import run
-
     overrides = {"namesrvAddr": ";".join(broker.namesrv_addr)}
     if broker.bind_address != ALL_INTERFACES:  # otherwise the proxy's own file may name a single address
         overrides["bindAddress"] = broker.bind_address

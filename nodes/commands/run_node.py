@@ -15,6 +15,9 @@ from collections.abc import Callable, Coroutine, Mapping
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 from typing import Any, TextIO, cast
+lazy import traceback
+
+lazy import uvloop
 
 from nodes.clock import SystemClock, day
 from nodes.config import BrokerConfig, ConfigError, Loaded, NamesrvConfig, load_broker, load_namesrv
@@ -23,6 +26,8 @@ from nodes.output_files import FileFormat, Output, OutputRefusedError, refuse_ov
 from nodes.remoting.server import ListenError
 from nodes.store.disk import DiskLocked
 from nodes.store.errors import StoreCorrupt
+lazy from nodes.broker.broker import run as serve_broker
+lazy from nodes.namesrv.service import run as serve_namesrv
 
 __all__ = [
     "EXIT_CONFIG",
@@ -86,9 +91,7 @@ def run_namesrv(
         return loaded, name or f"namesrv:{loaded.config.listen_port}"
 
     async def serve(config: NamesrvConfig, log: EventLog, stop: asyncio.Event, ready: Ready) -> None:
-        from nodes.namesrv.service import run
-
-        await run(config, log, stop, ready)
+        await serve_namesrv(config, log, stop, ready)
 
     return run_node(load, serve, log_path, ready, "namesrv" if as_rocketmq else "")
 
@@ -112,8 +115,6 @@ def run_broker(
         return loaded, name or f"{loaded.config.broker_name}:{loaded.config.broker_id}"
 
     async def serve(config: BrokerConfig, log: EventLog, stop: asyncio.Event, ready: Ready) -> None:
-        from nodes.broker.broker import run
-
         companions: list[asyncio.Task[None]] = []
 
         def on_ready(address: str) -> None:
@@ -121,7 +122,7 @@ def run_broker(
             if beside is not None:
                 companions.append(asyncio.create_task(beside(config, log, stop)))
 
-        await run(config, log, stop, on_ready, config_path=None if path is None else str(path))
+        await serve_broker(config, log, stop, on_ready, config_path=None if path is None else str(path))
         stop.set()
         await asyncio.gather(*companions)
 
@@ -161,8 +162,6 @@ def run_node[ConfigT](
     for warning in loaded.warnings:
         log.warning("config", text=warning)
     try:
-        import uvloop
-
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(_until_stopped(serve, loaded.config, log, ready, file))
     except ListenError as error:
@@ -187,8 +186,6 @@ def run_node[ConfigT](
     except KeyboardInterrupt:
         return EXIT_OK
     except Exception as error:
-        import traceback
-
         traceback.print_exc()
         log.error("defect", reason=f"{type(error).__name__}: {error}")
         return EXIT_DEFECT

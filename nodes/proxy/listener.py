@@ -11,6 +11,10 @@ import socket
 from collections.abc import Awaitable, Callable
 from typing import Final, cast
 
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes, serialization
+lazy from cryptography.hazmat.primitives.asymmetric import ec
+
 from nodes.limits import CONNECTIONS_MAX
 from nodes.remoting.server import ListenError, listening_port
 
@@ -134,10 +138,6 @@ class Listener:
 def self_signed_certificate(now_ms: int) -> tuple[bytes, bytes]:
     """Return a new private key and a certificate for localhost, both as PEM. Nobody vouches for it: it serves clients
     that insist on TLS and verify nothing, as the official ones do by default."""
-    from cryptography import x509  # imported here, because most proxies never see TLS
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "localhost")])
     now = datetime.datetime.fromtimestamp(now_ms / 1000, datetime.UTC)

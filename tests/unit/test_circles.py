@@ -1,6 +1,6 @@
 """Nothing needs what is built on it: no modules import each other in a circle, no C files call each other in one.
 
-Every import counts, wherever it stands. One inside a function or under TYPE_CHECKING keeps a circle from failing at
+Every import counts, wherever it stands. A lazy one, or one under TYPE_CHECKING, keeps a circle from failing at
 start, and whoever reads one of its modules still has to know all of them.
 """
 
@@ -61,7 +61,7 @@ def test_a_circle_of_modules_is_named(tmp_path: Path, monkeypatch: pytest.Monkey
     for name, text in {
         "__init__": "",
         "above": "from planted import order",
-        "order": "from planted.customer import Customer",
+        "order": "lazy from planted.customer import Customer",
         "customer": "def orders():\n    from planted.invoice import Invoice",
         "invoice": "from typing import TYPE_CHECKING\nif TYPE_CHECKING:\n    from planted.order import Order",
         "below": "",

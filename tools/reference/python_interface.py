@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from tools.reference.table import Section, code, codes, table_markdown
+lazy from tools.reference.python_entries import class_entry, function_entry
 
 SECTIONS: Final = {
     "Runs and assessments": """
@@ -92,8 +93,6 @@ def client_sections() -> Iterator[Section]:
 
 def _entry_markdown(path: str) -> str:
     """Return the Markdown for the class, function or collection of names at MODULE:NAME."""
-    from tools.reference.python_entries import class_entry, function_entry  # needs Griffe, from the extra `dev`
-
     module, _, name = path.partition(":")
     heading = f"{module}.{name}" if module in PUBLIC_MODULES else name
     value = pkgutil.resolve_name(path)

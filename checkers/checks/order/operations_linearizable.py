@@ -7,6 +7,7 @@ from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.results.call_results import MODEL_MISMATCH, MODEL_MISSING, NOT_LINEARIZABLE, UNREAD_KEY, VACUOUS
 from checkers.results.verdict import Findings, Record
+lazy from checkers.checks.order.calls.judged_calls import judge_calls
 
 NAME: Final = CheckCode.OPERATIONS_LINEARIZABLE
 TITLE: Final = "operations are linearizable"
@@ -14,8 +15,6 @@ TITLE: Final = "operations are linearizable"
 
 def check_operations(facts: Facts) -> Record:
     """Check that the recorded calls are linearizable under the workload's model, or under `facts.model` if set."""
-    from checkers.checks.order.calls.judged_calls import judge_calls
-
     findings = Findings(NAME, TITLE)
     traits = facts.history.meta.traits.model
     if traits is None:

@@ -8,7 +8,7 @@ alert, and explains those that come.
 """
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.checks.declaration import Checker
 from checkers.declarations.check_names import CheckCode
@@ -18,9 +18,7 @@ from checkers.facts.machine.overload import BoundDoubts
 from checkers.facts.machine.stalls import excused_ns
 from checkers.facts.text import seconds_text
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
-
-if TYPE_CHECKING:
-    from checkers.facts.service.alerts import Notice
+lazy from checkers.facts.service.alerts import Notice, alerts, notices
 
 NAME: Final = CheckCode.MONITORING_NOTICES
 TITLE: Final = "the monitoring notices"
@@ -40,8 +38,6 @@ def check_monitoring(facts: Facts) -> Record:
     if not facts.history.lab(MONITOR_STARTED_EVENT):
         findings.doubt("no monitoring watched the run, so nobody knows what it would have noticed")
         return findings.record()
-    from checkers.facts.service.alerts import alerts, notices
-
     all_alerts = alerts(facts.history)
     # A notice is a fault together with its first alert, if it got one.
     fault_notices, false_alarms = notices(all_alerts, facts.windows, facts.span)

@@ -27,6 +27,8 @@ from checkers.programs.result import (
 )
 from checkers.programs.shared_topic import has_foreign_value, shared_topic_text
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
+lazy from checkers.facts.program_keys import recording_of
+lazy from checkers.programs.judge import judge_programs
 
 NAME: Final = CheckCode.PROGRAMS_GO_ON
 TITLE: Final = "programs go on, and handle every message"
@@ -108,10 +110,6 @@ def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside
 def _judge_recorded_programs(facts: Facts) -> ProgramsResult:
     """Judge the user's programs from their recorded events. If the lab's own load ran beside them, the result also says
     whether they interfered with its topic."""
-    # Every run loads this check, and few have programs.
-    from checkers.facts.program_keys import recording_of
-    from checkers.programs.judge import judge_programs
-
     meta = facts.history.meta
     recording = recording_of(facts.history)
     result = judge_programs(recording, faults_with_risk=meta.gates.get("faults_with_risk", 1))

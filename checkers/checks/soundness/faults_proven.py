@@ -39,6 +39,7 @@ from checkers.history.event import Event
 from checkers.history.meta import Meta
 from checkers.results.risk import NOTHING_AT_RISK, Hit, RiskGap, lacks_risk
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
+lazy from checkers.checks.order.calls.call_risks import call_risks
 
 NAME: Final = CheckCode.FAULTS_PROVEN
 TITLE: Final = "faults are proven"
@@ -165,8 +166,6 @@ def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     if model is None:
         risk_by_fault = fault_risks(facts)
     else:
-        from checkers.checks.order.calls.call_risks import call_risks
-
         risk_by_fault = call_risks(facts, model)
         findings.details[WITHOUT_RISK] = [fault for fault, risk in risk_by_fault.items() if risk.gap]
         if idle_cuts := [fault for fault, risk in risk_by_fault.items() if risk.gap is RiskGap.NOTHING_UNSYNCED]:

@@ -3,18 +3,16 @@
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from itertools import takewhile
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from checkers.facts.faults.restarts import recorded_values
 from checkers.history.columns import NEVER
 from checkers.text.formatting import joined
-
-if TYPE_CHECKING:
-    from checkers.facts.faults.recorded_fault import RecordedFault
-    from checkers.facts.observations import Observed
-    from checkers.history.columns import History
+lazy from checkers.facts.faults.recorded_fault import RecordedFault
+lazy from checkers.facts.observations import Observed
+lazy from checkers.history.columns import History
 
 CHANGED_SETTINGS: Final = "changed-settings"
 

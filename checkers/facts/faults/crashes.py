@@ -1,14 +1,12 @@
 """Reads what the lab has recorded about crashed nodes: the files that they left, and what they lacked afterwards."""
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from checkers.facts.faults.restarts import recorded_values
-
-if TYPE_CHECKING:
-    from checkers.history.columns import History
+lazy from checkers.history.columns import History
 
 CRASH: Final = "crash"
 REPAIR: Final = "repair"

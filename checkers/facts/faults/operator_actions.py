@@ -2,15 +2,13 @@
 
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
 from checkers.facts.faults.restarts import OPERATOR_RESTART, failed_starts, recorded_values
 from checkers.results.fault_row import Proof
-
-if TYPE_CHECKING:
-    from checkers.facts.facts import Facts
+lazy from checkers.facts.facts import Facts
 
 OPERATOR_ACTION: Final = "operator-action"
 

@@ -2,12 +2,11 @@
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
-if TYPE_CHECKING:
-    from checkers.history.columns import History
+lazy from checkers.history.columns import History
 
 FAILED_START: Final = "failed-start"
 ROLL: Final = "roll"

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from checkers.linearizability.findings import GOES_BACK, REUSED, WRONG_BRANCH, WRONG_MOD_REVISION, FileAnomaly
+lazy from checkers.linearizability.formats.calls import value_text
 
 _LINEARIZABLE_REQUESTS: Final = ("range", "txn", "leaseGrant", "leaseRevoke")
 """Compaction and defragmentation answer with the revision of one member, which may lag."""
@@ -204,8 +205,6 @@ class _ChangeIndex:
         Each revision that it read, or compared successfully, must be possible. If its comparisons failed, at least one
         must have been false; otherwise the transaction took the wrong branch.
         """
-        from checkers.linearizability.formats.calls import value_text  # it brings the readers of files
-
         for key, revision in answer.read:
             yield from self._anomaly_if_impossible(WRONG_MOD_REVISION, answer, "read", key, revision)
         for key, revision in answer.met_conditions:
@@ -223,8 +222,6 @@ class _ChangeIndex:
 
         `verb` says how it saw the key, such as "read". `answer.revision_before` was the store's revision then.
         """
-        from checkers.linearizability.formats.calls import value_text
-
         latest_key_revision = self._last_change_revision(key, answer.revision_before)
         cited_write = self._by_revision.get(revision)  # the write that the anomaly cites as evidence
         if revision > answer.revision_before:  # from the future

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from pathlib import Path
 from typing import Any, Final
+lazy import tomllib
 
 from checkers.linearizability.formats.recording import TYPE_NUMBER
 from checkers.text.decoding import decoded
@@ -152,8 +153,6 @@ def _refuse_shared_members(members: Mapping[str, str]) -> None:
 def _file(text: str) -> dict[str, Any]:
     if not text.lower().endswith(".toml"):
         raise FieldsError(f"--fields {text!r}: write ours=theirs, as in time=ts,f=op, or the name of a TOML file")
-    import tomllib  # few files need it
-
     try:
         return tomllib.loads(decoded(Path(text).read_bytes()))
     except tomllib.TOMLDecodeError as error:

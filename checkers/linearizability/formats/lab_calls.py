@@ -21,6 +21,7 @@ from checkers.linearizability.formats.recording import FAIL, OK
 from checkers.linearizability.formats.shapes import functions, operation_synonyms
 from checkers.linearizability.models import NAMES
 from checkers.linearizability.operations import Operation
+lazy from checkers.linearizability.formats.semantics import Semantics
 
 _IMPORT_OPTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
 """What a run's history means where the file of another tool would be ambiguous."""
@@ -94,9 +95,6 @@ def model_operations(calls: Sequence[Call], model: str | None, path: str = "the 
     `model` names a built-in model; None stands for a user-defined one. Raises `FormatError` for a call that the model
     does not have, or whose values do not fit it.
     """
-    # It knows the conventions of all harnesses, which a run with messages does not need.
-    from checkers.linearizability.formats.semantics import Semantics
-
     # The importer of history files does the work, so present the calls as a file with real times and ordered events.
     as_file = RawHistory(path, list(calls), clock=True, indexed=True)
     if model is not None:

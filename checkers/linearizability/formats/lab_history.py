@@ -14,7 +14,7 @@ A file is read once, into columns; an operation becomes an object when it is acc
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 import numpy as np
@@ -37,9 +37,9 @@ from checkers.history.files import decode_block
 from checkers.history.meta import MetaError
 from checkers.linearizability.formats.source import Source
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, LazyOperations, Operation, Operations, Outcome
-
-if TYPE_CHECKING:
-    from checkers.linearizability.formats.lab_calls import ModelOperations
+lazy from checkers.linearizability.formats import json_lines
+lazy from checkers.linearizability.formats.kept_locks import expiry_excuses
+lazy from checkers.linearizability.formats.lab_calls import ModelOperations, model_operations, recorded_calls
 
 MODELS: Final = ("append-log", "fifo-queue")
 SKIPPED_MAX: Final = 1000
@@ -95,9 +95,6 @@ def read(
         index, reason = min(mistakes)
         raise source.error(lines[index], reason)
     if has_calls:
-        from checkers.linearizability.formats.kept_locks import expiry_excuses
-        from checkers.linearizability.formats.lab_calls import ModelOperations, model_operations, recorded_calls
-
         converted = model_operations(recorded_calls(history), model, str(source.path))
         unproven = (excuse.text for excuse in expiry_excuses(history) if not excuse.holds)
         return ModelOperations(converted.operations, (*converted.doubts, *unproven))
@@ -141,8 +138,6 @@ def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuild
         except MetaError as error:
             raise source.error(first + builder.count - before, str(error)) from None
         except HistoryError as error:
-            from checkers.linearizability.formats import json_lines
-
             json_lines.decode_block(source, first, count, block, decoder)  # raises an error that describes the mistake
             raise source.error(error.line, error.reason) from None
         if builder.count - before < count:

@@ -30,6 +30,8 @@ from checkers.linearizability.formats.source import FailedCas, Format, FormatErr
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.linearizability.models import TRANSACTIONS
 from checkers.linearizability.operations import Operation, Operations
+lazy from checkers.facts.queues.log_operations import empty_reads, why_no_logs
+lazy from checkers.linearizability.formats import lab_history
 
 FORMATS: Final[tuple[Format, ...]] = get_args(Format)
 
@@ -206,9 +208,6 @@ def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHisto
 
 
 def _lab(source: Source, model: str | None) -> Imported:
-    from checkers.facts.queues.log_operations import empty_reads, why_no_logs
-    from checkers.linearizability.formats import lab_history  # a third of all imports, which only runs of the lab need
-
     lab_operations = lab_history.read(source, model)
     path = str(source.path)
     if not isinstance(lab_operations, lab_history.LabOperations):

@@ -17,6 +17,8 @@ from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.formats.history_files import open_history
 from checkers.linearizability.formats.source import Limits, Source
 from checkers.report.history_page.viewer_data import Fault, Moment, faults_of_run
+lazy from checkers.facts.facts import gather
+lazy from checkers.history.builder import load_history
 
 EVENTS_MAX: Final = 4000
 DETAIL_SIZE: Final = 300
@@ -48,9 +50,6 @@ def read_faults(history: History, fields: Fields) -> list[Fault] | None:
 
 
 def _of_run(path: Path) -> list[Fault]:
-    from checkers.facts.facts import gather  # only the lab's own histories need these slow imports
-    from checkers.history.builder import load_history
-
     return faults_of_run(gather(load_history(path), None))
 
 

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.api import Decision, History
 from checkers.counter_examples.anomalies import class_name, counts_text
@@ -17,9 +17,7 @@ from checkers.report.assets import history_assets, pack_data, templates
 from checkers.report.history_page.faults import read_faults
 from checkers.report.history_page.viewer_data import OPERATIONS_MAX, Excerpt, ViewerData
 from checkers.text.formatting import joined
-
-if TYPE_CHECKING:
-    from checkers.report.history_page.run_result import RunResult
+lazy from checkers.report.history_page.run_result import RunResult, run_result
 
 DATA_BYTES_MAX: Final = 9_000_000
 """The size of the packed data, so that a page stays below 10 MB. A page that would be larger shows fewer operations."""
@@ -87,8 +85,6 @@ def render_page(
 
 
 def _run_result(checked: CheckedHistory) -> RunResult:
-    from checkers.report.history_page.run_result import run_result  # only the lab's own histories need its imports
-
     return run_result(checked, None)
 
 

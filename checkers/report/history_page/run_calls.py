@@ -6,7 +6,7 @@ counter-example, or else the one in use during the first fault.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
@@ -23,9 +23,8 @@ from checkers.report.history_page.run_queues import HEADLINES, OPERATIONS_IN_VIE
 from checkers.report.history_page.viewer_data import ViewerData, faults_of_run
 from checkers.results.call_results import CallResult
 from checkers.results.verdict import Record, Validity, Verdict, call_result_of
-
-if TYPE_CHECKING:
-    from checkers.linearizability.formats.calls import Call
+lazy from checkers.linearizability.formats.calls import Call
+lazy from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, recorded_calls
 
 RECHECK_BUDGET: Final = Budget(wall_ms=2000)
 MAX_RECHECKED_CALLS: Final = 20_000
@@ -85,8 +84,6 @@ def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts)
     The view needs the checker's state, so that key is checked for linearizability again. If this does not reproduce the
     run's verdict, the entry is returned unchanged.
     """
-    from checkers.linearizability.formats.lab_calls import model_of_run  # no run with messages needs this
-
     calls = _calls_to_show(result, facts)
     recheck = _check_again(calls, model_of_run(facts.history, facts.model))
     if recheck is None or recheck.decision.verdict != ("invalid" if result.anomaly else "valid"):
@@ -100,8 +97,6 @@ def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts)
 
 def _check_again(calls: Sequence[Call], model: Any) -> CheckedHistory | None:
     """Check the calls on one key for linearizability; None without a model, or if they are none or too many."""
-    from checkers.linearizability.formats.lab_calls import model_operations
-
     if model is None or not 0 < len(calls) <= MAX_RECHECKED_CALLS:
         return None
     built_in_name = model if isinstance(model, str) else None
@@ -120,8 +115,6 @@ def _view_caption(view_data: Mapping[str, Any], key: object) -> str:
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
     """Return all client calls on the one key that the report shows. That is the key of the linearizability
     counter-example, or without one the first key used after the first fault (`windows[0]`)."""
-    from checkers.linearizability.formats.lab_calls import recorded_calls
-
     events = facts.history.lab(CALL)  # the events of all calls
     if result.example:
         # One operation of the example suffices to find its key. The event with index i is on line i + 1 of the history.

@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from itertools import accumulate, chain
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import numpy as np
 
@@ -18,9 +18,7 @@ from checkers.linearizability.encoding import is_pending
 from checkers.linearizability.operations import Operation
 from checkers.report.history_page.objects import HistoryObject, Objects
 from checkers.report.history_page.orders import TRIES, Order, Placed
-
-if TYPE_CHECKING:
-    from checkers.facts.facts import Facts
+lazy from checkers.facts.facts import Facts
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,15 +7,13 @@ with cluster(topics=["orders"]) as c:
     assert c.messages("orders").lost(app.acknowledged) == []
 """
 
-from __future__ import annotations  # `inspect.signature` cannot evaluate names that only mypy imports
-
 import contextlib
 import itertools
 import time
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Self
+from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
@@ -59,9 +57,8 @@ from lab.stages.checking.checked_plan import CheckedPlan, check_plan, check_tabl
 from lab.stages.results.trusted_code import code_of_plan
 from lab.systems.registry import product_of
 from nodes.terminal import visible
-
-if TYPE_CHECKING:
-    from checkers.results.verdict import Verdict
+lazy from checkers.results.verdict import Verdict
+lazy from lab.apps.background.default_faults import play_default_faults
 
 RUNS: Final = Path("runs")
 HANDLED_S: Final = 60.0
@@ -297,8 +294,6 @@ class Cluster:
         Raises UnprovenError if a program ends or stalls too early, or if the stops of a consumer have missed its
         work, and PlanError after another fault or with `load`.
         """
-        from lab.apps.background.default_faults import play_default_faults  # most tests need no catalogue of events
-
         self._experiment.refuse_after_verdict()
         if self._experiment.has_load:
             raise PlanError("the default faults are for programs alone; beside load(), inject faults with fault()")

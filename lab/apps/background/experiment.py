@@ -6,7 +6,7 @@ import time
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.programs.observations import Obstacle
 from checkers.programs.standstill import RESUME_MIN_S
@@ -32,9 +32,8 @@ from lab.stages.results.trusted_code import TrustedCode
 from lab.stages.results.unplanned import write_unplanned
 from nemesis.command_step import literal_arguments
 from nemesis.levers.custom_levers import Removal
-
-if TYPE_CHECKING:
-    from checkers.results.verdict import Verdict
+lazy from checkers.results.verdict import Verdict
+lazy from lab.stages.results.index_page import write_index
 
 RATES: Final = range(1, 100_001)
 
@@ -192,10 +191,6 @@ class Experiment:
 
     def judge(self, trusted: TrustedCode, out: Path) -> Verdict:
         """Drain the load, return the verdict, and list the run in the index of the folder ``out``."""
-        from lab.stages.results.index_page import (
-            write_index,  # imported late, since tests without a verdict need no templates
-        )
-
         if self.verdict is not None:
             return self.verdict
         if self.has_load:

@@ -3,6 +3,8 @@
 from msgspec import Struct
 
 from lab.apps.control.request import Done, Request
+lazy from nemesis.effects import Effect
+lazy from nemesis.vocabulary import effects_of
 
 
 class FaultEvent(Struct, kw_only=True):
@@ -44,9 +46,6 @@ class Inject(Request[Injection], tag="inject"):
     @property
     def takes_long(self) -> bool:
         """Whether the injection waits: for a trigger (`when=`), for restarted nodes, or for a change of consumers."""
-        from nemesis.effects import Effect  # imported late, so that the other commands start quickly
-        from nemesis.vocabulary import effects_of
-
         return ",when=" in self.fault or effects_of(self.fault).has(Effect.RESTARTS_PROCESS, Effect.CHANGES_CONSUMERS)
 
 

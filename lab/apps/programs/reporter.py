@@ -25,6 +25,9 @@ from lab.stages.results.footnotes import cause_items
 from lab.stages.results.outcome import Outcome, read_outcome
 from lab.stages.results.trusted_code import TrustedCode
 from nodes.terminal import visible
+lazy from checkers.history.builder import load_history
+lazy from lab.stages.results.judged_run import judge_run
+lazy from lab.stages.results.stored_verdict import store_verdict
 
 LAST_LINES: Final = 10
 OWN_TOPIC: Final = "leave it out of topics=[…], and call follow(NAME) so that faults hit its leader."
@@ -171,10 +174,6 @@ JUDGE_S: Final = 120.0
 
 def _judge_journals(folder: RunDir, trusted: TrustedCode) -> Verdict:
     """Return the verdict of a cluster's journals, and write the history, verdict.json and the page into its folder."""
-    from checkers.history.builder import load_history  # imported late, since tests without a verdict need no numpy
-    from lab.stages.results.judged_run import judge_run
-    from lab.stages.results.stored_verdict import store_verdict
-
     merge_journals(folder, {})
     history = load_history(folder.history, folder=folder.path)
     verdict = judge_run(folder.path, trusted, history=history)

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from checkers.api import (
     RUN_METHOD,
@@ -38,10 +38,15 @@ from lab.cli.models.check_model_output import (
 )
 from lab.cli.models.run_models import meta_of_calls, run_model
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, deferred_write_error
-
-if TYPE_CHECKING:
-    from checkers.history.columns import History as RunHistory
-    from checkers.results.linearizability_result import Linearizability
+lazy from checkers.counter_examples.checked import CheckedHistory
+lazy from checkers.counter_examples.counter_example import counter_example
+lazy from checkers.declarations.check_names import CheckCode
+lazy from checkers.history.columns import History as RunHistory
+lazy from checkers.report.history_page.page import render_page
+lazy from checkers.report.history_page.run_result import run_result
+lazy from checkers.results.linearizability_result import Linearizability
+lazy from lab.stages.results.judged_run import judge_run
+lazy from lab.stages.results.trusted_code import NO_CODE
 
 
 def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[ExitCode, str]:
@@ -94,20 +99,13 @@ def check_model(path: Path, options: CheckOptions, *, as_json: bool) -> tuple[Ex
 
 def _describe(path: Path, options: CheckOptions, result: ModelResult, model: Any, judging: dict[str, Any]) -> None:
     """Add the counter-example to a result, and write the page if one is asked for. Only these need the imports."""
-    from checkers.counter_examples.checked import CheckedHistory
-    from checkers.counter_examples.counter_example import counter_example
-
     checked = CheckedHistory(result.history, model, result.decision, judging)
     result.example = counter_example(checked, result.small)
     can_be_read_again = path.is_file() and not path.is_relative_to("/dev")
     if result.history.format == "lab" and checked.model_name == "append-log" and can_be_read_again:
-        from checkers.report.history_page.run_result import run_result
-
         result.run = run_result(checked, partial(_logs_of_run, path.parent))
     if options.report is None:
         return
-    from checkers.report.history_page.page import render_page
-
     page = render_page(
         checked,
         result.example,
@@ -124,10 +122,6 @@ def _describe(path: Path, options: CheckOptions, result: ModelResult, model: Any
 
 def _logs_of_run(folder: Path, history: RunHistory) -> Linearizability | None:
     """Return what a run's verdict says about linearizability, which needs only two of its checks."""
-    from checkers.declarations.check_names import CheckCode
-    from lab.stages.results.judged_run import judge_run
-    from lab.stages.results.trusted_code import NO_CODE
-
     checks = (CheckCode.LOG_FOLLOWS_TIME, CheckCode.READ_AS_WRITTEN)
     return judge_run(folder, NO_CODE, history=history, only=checks).linearizable
 

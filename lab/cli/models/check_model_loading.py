@@ -11,12 +11,11 @@ from typing import Any
 from checkers.linearizability import picture
 from checkers.linearizability.models import MAELSTROM_WORKLOADS, NAMES, model_mistakes
 from lab.errors import PlanError
+lazy from lab.plan.synonyms import nearest as found
 
 
 def nearest(word: str, names: list[str]) -> str:
     """Return a suggestion for a mistyped word, as the end of an error message. The slow import is needed only then."""
-    from lab.plan.synonyms import nearest as found
-
     return found(word, names)
 
 

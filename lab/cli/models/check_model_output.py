@@ -21,6 +21,7 @@ from checkers.linearizability.sentences import value_text
 from checkers.results.summary import Summary
 from checkers.results.verdict import Validity
 from lab.cli.models.check_model_options import CheckOptions
+lazy from checkers.counter_examples.checked import identity
 
 if TYPE_CHECKING:
     from checkers.counter_examples.counter_example import CounterExample
@@ -63,8 +64,6 @@ class ModelResult:
 def _diagram(result: ModelResult) -> picture.Diagram:
     """Draw the minimal history if there is one, else the counter-example with the operations concurrent to it."""
     if result.small is not None:
-        from checkers.counter_examples.checked import identity  # a valid history needs none of its imports
-
         marked = set(map(identity, result.example.operations)) if result.example is not None else set()
         proof = [operation for operation in result.small.operations if identity(operation) in marked]
         if not proof or result.small.notes:  # its offsets or sums may differ from those of the example

@@ -1,13 +1,18 @@
 """What `--model` means for a stored run: the model of its workload."""
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from lab.cli.models.check_model_loading import load_model
 from lab.errors import PlanError
-
-if TYPE_CHECKING:
-    from checkers.history.meta import Meta
+lazy from checkers.history.event import HistoryError
+lazy from checkers.history.files import read_events
+lazy from checkers.history.meta import Meta, MetaError, parse_meta
+lazy from checkers.linearizability.formats.history_files import open_history
+lazy from checkers.linearizability.formats.read import LIMITS, FormatError, detect
+lazy from lab.systems.system_files.calls.workload import FileWorkload
+lazy from lab.systems.system_files.failure_texts import FileSource
+lazy from lab.systems.system_files.source_files import executed_module, source_of
 
 
 def meta_of_calls(history: Path) -> Meta | None:
@@ -21,9 +26,6 @@ def meta_of_calls(history: Path) -> Meta | None:
 
 def _has_lab_format(history: Path) -> bool:
     """Return whether this is a readable, regular file with a history in the lab's own format."""
-    from checkers.linearizability.formats.history_files import open_history
-    from checkers.linearizability.formats.read import LIMITS, FormatError, detect
-
     if not history.is_file():  # a pipe can be read only once
         return False
     try:
@@ -35,10 +37,6 @@ def _has_lab_format(history: Path) -> bool:
 
 def _read_meta(history: Path) -> Meta | None:
     """Return the first event of a history, which describes its run; None if it cannot be read."""
-    from checkers.history.event import HistoryError  # imported late, since other formats do without them
-    from checkers.history.files import read_events
-    from checkers.history.meta import MetaError, parse_meta
-
     try:
         return parse_meta(next(read_events(history)).value)
     except HistoryError, MetaError, OSError:
@@ -62,10 +60,6 @@ def _model_in_file(path: Path, workload: str) -> Any:
 
     The file's class `Workload` is the default, and `System().workloads[workload]` overrides it.
     """
-    from lab.systems.system_files.calls.workload import FileWorkload
-    from lab.systems.system_files.failure_texts import FileSource
-    from lab.systems.system_files.source_files import executed_module, source_of
-
     file = FileSource(path.absolute(), source_of(path, "workload file"), is_shipped=False)
     module = executed_module(file)
     definition = getattr(module, "Workload", None)

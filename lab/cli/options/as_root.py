@@ -23,6 +23,7 @@ from lab.cli.options.preparation import surrounded_by
 from lab.errors import ExitCode, MachineError, PlanError, SetupError
 from lab.hosts.kernel.netns import is_linux, is_machine_root
 from lab.hosts.privileges.sudo_user import COMMANDS, OPTION, sudo_user
+lazy from lab.cli.options.users_files import handed_back
 
 OUTPUT_OPTIONS: Final = ("out", "to", "folder")
 _CONTINUE: Final = """\
@@ -58,8 +59,6 @@ def _as_root(prepared: Callable[..., Any] | None, arguments: dict[str, Any]) -> 
     if (user := sudo_user()) is None:
         yield
         return
-    from lab.cli.options.users_files import handed_back
-
     with handed_back(user, [arguments[name] for name in OUTPUT_OPTIONS if arguments.get(name)]):
         yield
 

@@ -10,6 +10,17 @@ import click
 
 from lab.cli.options.preparation import Command, surrounded_by
 from lab.errors import LabError, PlanError
+lazy from checkers.explanation.run_changes import with_option
+lazy from checkers.text.passwords import masked_command
+lazy from lab.cli.batches.comparison_cells import cell_drafts
+lazy from lab.cli.run_and_judge import tables_of
+lazy from lab.hosts.privileges.sudo_user import pasteable_command, sudo_user
+lazy from lab.plan.fault_tables import spec_of
+lazy from lab.plan.needed_options import options_for_fault, options_for_workload
+lazy from lab.plan.plan_from_tables import plan_from_tables
+lazy from lab.stages.checking.checked_plan import plan_of_tables
+lazy from lab.stages.checking.options import RunOptions
+lazy from lab.stages.checking.reachable_gates import options_for_gates
 
 SIMULATED: Final = "--simulated"
 
@@ -37,9 +48,6 @@ def offers_completion(check: Callable[..., object]) -> Callable[[Command], Comma
 
 def _accepted_command(arguments: dict[str, Any], check: Callable[..., object]) -> str:
     """Return the first completion of the typed command that `check` accepts; "" if there is none."""
-    from checkers.text.passwords import masked_command
-    from lab.hosts.privileges.sudo_user import pasteable_command, sudo_user
-
     context = click.get_current_context()
     typed = pasteable_command(sudo=sudo_user() is not None)
     if context.info_name not in typed or _is_accepted(arguments, check):  # the refusal has another source
@@ -68,8 +76,6 @@ def _is_accepted(arguments: dict[str, Any], check: Callable[..., object]) -> boo
 def _completions(typed: Sequence[str], arguments: dict[str, Any]) -> Iterator[list[str]]:
     """Yield the typed arguments with the options that their faults and their workload need, and then the same as a
     real run."""
-    from lab.plan.needed_options import options_for_fault, options_for_workload
-
     needed = [option for fault in _faults(arguments) for option in options_for_fault(fault)]
     needed += options_for_workload(arguments["workload"] or "")
     added = [
@@ -83,12 +89,6 @@ def _completions(typed: Sequence[str], arguments: dict[str, Any]) -> Iterator[li
 def _with_enough_load(words: list[str], arguments: dict[str, Any]) -> list[str]:
     """Return the arguments with the rate and the time limit that the gates need. Raises PlanError if the plan has
     another mistake."""
-    from checkers.explanation.run_changes import with_option
-    from lab.cli.batches.comparison_cells import cell_drafts
-    from lab.stages.checking.checked_plan import plan_of_tables
-    from lab.stages.checking.options import RunOptions
-    from lab.stages.checking.reachable_gates import options_for_gates
-
     options = RunOptions(
         **{field.name: arguments[field.name] for field in fields(RunOptions) if field.name in arguments}
     )
@@ -108,11 +108,6 @@ def _is_free(option: str, value: str, arguments: dict[str, Any]) -> bool:
 
 def _faults(arguments: dict[str, Any]) -> list[str]:
     """Return the faults of the command and of its plan. Raises PlanError if that cannot be read."""
-    from lab.cli.run_and_judge import tables_of
-    from lab.plan.fault_tables import spec_of
-    from lab.plan.plan_from_tables import plan_from_tables
-    from lab.stages.checking.options import RunOptions
-
     path: Path | None = arguments["plan"]
     plan, _ = plan_from_tables(tables_of(path, RunOptions(nemesis=arguments["nemesis"]))[0])
     return [*map(spec_of, plan.fault), *plan.nemesis.faults]

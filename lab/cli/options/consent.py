@@ -7,15 +7,20 @@ import os
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 
 from lab.cli.options.preparation import surrounded_by
 from lab.errors import PlanError
-
-if TYPE_CHECKING:
-    from lab.plan.plan import Plan
+lazy from checkers.text.escaping import visible_line
+lazy from checkers.text.passwords import MASK
+lazy from lab.plan.plan import Plan
+lazy from lab.plan.planfile import stands_for_default_plan
+lazy from lab.plan.toml_reader import read_source
+lazy from lab.recording.rundir import RunDir
+lazy from lab.stages.checking.checked_plan import plan_of_tables
+lazy from lab.stages.foreign_programs import render_foreign_programs
 
 PLAN_PARAMETERS: Final = {
     **dict.fromkeys(("run", "search", "try", "up"), "plan"),
@@ -73,8 +78,6 @@ def _stored_file(name: Path) -> Path | None:
 
 def _is_run_folder(path: Path) -> bool:
     """A user's own folder may have a plan.toml, too, and beside it the output of --json as verdict.json."""
-    from lab.recording.rundir import RunDir
-
     run = RunDir(path)
     signs = ([run.history], [run.journals], [run.verdict, run.report])
     return os.path.lexists(run.plan) and any(all(map(os.path.lexists, files)) for files in signs)
@@ -82,12 +85,6 @@ def _is_run_folder(path: Path) -> bool:
 
 def _programs_in(file: Path) -> list[str]:
     """Return a sentence for each program that a plan's file names. Nothing is executed. Raises PlanError."""
-    from checkers.text.escaping import visible_line
-    from lab.plan.planfile import stands_for_default_plan
-    from lab.plan.toml_reader import read_source
-    from lab.stages.checking.checked_plan import plan_of_tables
-    from lab.stages.foreign_programs import render_foreign_programs
-
     if stands_for_default_plan(file):
         return [visible_line(f"the plan runs the containers of {file}")]
     if file.suffix == ".py":
@@ -106,15 +103,11 @@ def _programs_in(file: Path) -> list[str]:
 def ask_for_consent(plan: Plan, *, yes: bool) -> None:
     """Return if a stored plan names no programs, or if the user lets them run: by --yes, or when asked on a terminal.
     Otherwise raise PlanError."""
-    from lab.stages.foreign_programs import render_foreign_programs
-
     if not yes:
         _ask(render_foreign_programs(plan))
 
 
 def _ask(programs: Sequence[str]) -> None:
-    from checkers.text.passwords import MASK
-
     if not programs:
         return
     for sentence in programs:

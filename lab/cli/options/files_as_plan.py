@@ -9,6 +9,10 @@ from checkers.text.escaping import printable
 from lab.errors import PlanError
 from lab.plan.shipped_plans import is_shipped
 from lab.plan.toml_reader import BYTES_MAX
+lazy from lab.advice.config_parsing.configuration import Named
+lazy from lab.advice.discovery.misread_lines import misread_report
+lazy from lab.advice.discovery.reading import read_clusters
+lazy from lab.advice.discovery.unread import shell_argument
 
 
 def refuse_users_files(path: Path) -> None:
@@ -16,11 +20,6 @@ def refuse_users_files(path: Path) -> None:
     lines that the server misreads. Anything else is left to the reader of plans."""
     if not _may_be_users_files(path):
         return
-    from lab.advice.config_parsing.configuration import Named
-    from lab.advice.discovery.misread_lines import misread_report
-    from lab.advice.discovery.reading import read_clusters
-    from lab.advice.discovery.unread import shell_argument
-
     try:
         clusters = read_clusters(Named(path), None)
     except PlanError:

@@ -6,6 +6,9 @@ from typing import Any
 
 from lab.cli.options.preparation import Command, surrounded_by
 from lab.errors import Alternative, LabError, MachineError
+lazy from checkers.text.passwords import masked_command
+lazy from lab.hosts.privileges import remedies
+lazy from lab.hosts.privileges.sudo_user import pasteable_command
 
 
 def offers_simulation(check_simulated: Callable[..., object]) -> Callable[[Command], Command]:
@@ -31,10 +34,6 @@ def offers_simulation(check_simulated: Callable[..., object]) -> Callable[[Comma
 
 def refusal_text(error: MachineError) -> str:
     """Return the reason, and below it each command on a line of its own, so that it can be pasted."""
-    from checkers.text.passwords import masked_command
-    from lab.hosts.privileges import remedies
-    from lab.hosts.privileges.sudo_user import pasteable_command
-
     alternatives = list(error.alternatives or remedies.image_alternatives())
     if error.can_be_simulated and (command := pasteable_command(last_option="--simulated")):
         alternatives.insert(0, Alternative("to simulate the cluster, which needs no rights", masked_command(command)))

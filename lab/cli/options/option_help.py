@@ -5,6 +5,8 @@ from typing import Any, Final
 
 import click
 
+lazy from nemesis.parsing.suggest import suggestion
+
 OPTION_SYNONYMS: Final = {
     **dict.fromkeys(("fault", "faults", "inject", "chaos", "failure", "kill", "partition"), ("nemesis",)),
     **dict.fromkeys(("duration", "time", "for", "seconds"), ("time-limit",)),
@@ -42,8 +44,6 @@ class SectionedCommand(click.Command):
 
 def with_suggestion(error: click.NoSuchOption) -> click.NoSuchOption:
     """Return the error with the option that was probably meant. Click knows no synonyms, and suggests hidden ones."""
-    from nemesis.parsing.suggest import suggestion
-
     if error.ctx is None or not error.option_name.startswith("--"):
         return error
     options = [one for one in error.ctx.command.get_params(error.ctx) if isinstance(one, click.Option)]

@@ -9,6 +9,8 @@ from typing import Any, Final
 import click
 
 from lab.interrupts import sigterm_as_interrupt
+lazy from lab.show import progress_display
+lazy from lab.systems.fetching import OFFLINE, fetching
 
 PREPARED: Final = "BROKERLAB_PREPARED"
 
@@ -63,8 +65,6 @@ def _with_offline_option(text: str, surrounding: Surrounding, prepared: object) 
 @contextlib.contextmanager
 def _downloads_forbidden() -> Iterator[None]:
     """Forbid downloads within the block, also to the processes that it starts."""
-    from lab.systems.fetching import OFFLINE
-
     before = os.environ.get(OFFLINE, "")
     os.environ[OFFLINE] = "1"
     try:
@@ -76,9 +76,6 @@ def _downloads_forbidden() -> Iterator[None]:
 @contextlib.contextmanager
 def downloads_allowed() -> Iterator[None]:
     """Allow downloads within the block, and show their progress."""
-    from lab.show import progress_display
-    from lab.systems.fetching import fetching
-
     with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         yield
 

@@ -2,6 +2,8 @@
 
 import click
 
+lazy from lab.plan.duration import Duration
+
 restart_option = click.option(
     "--restart", is_flag=True, help="Start a program again a second after it exits, as a supervisor would."
 )
@@ -9,8 +11,6 @@ restart_option = click.option(
 
 def seconds_of(text: str, option: str) -> float:
     """Return the value of an option that is a time above 0."""
-    from lab.plan.duration import Duration
-
     try:
         if seconds := Duration.parse(text).s:
             return seconds

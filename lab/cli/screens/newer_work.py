@@ -9,6 +9,7 @@ import click
 from checkers.text.escaping import visible
 from lab.apps.control.control_socket import running_clusters
 from lab.recording.rundir import META, SEARCH
+lazy from lab.stages.results.index_page import INDEX
 
 
 def print_newer_work(shown: Path, runs: Path) -> None:
@@ -29,8 +30,6 @@ def _newer_work_hints(shown: Path, runs: Path) -> Iterator[str]:
         yield f"the cluster {cluster.path.name} is still up, and {next_step}"
     newest_results = max((runs / SEARCH).glob("*/results.jsonl"), key=_mtime_s, default=None)
     if newest_results is not None and _mtime_s(newest_results) > shown_changed_s:
-        from lab.stages.results.index_page import INDEX  # imported late, since it loads the templates
-
         # Point to the search's HTML page, or to its folder if it has none. `max` picks one of several by name.
         search_page = max(newest_results.parent.glob(f"*/{INDEX}"), default=newest_results.parent)
         yield f"a search has run since: {shlex.quote(str(search_page))}"

@@ -37,6 +37,7 @@ from lab.plan.small_tables import expectation_text
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import decode_outcome
 from lab.stages.results.stored_verdict import summary_of
+lazy from lab.stages.results.expectation import is_expected, unmet_text
 
 QUOTED_LINES: Final = 3
 _CONTEXT: Final = re.compile(r"^([A-Z]+ )\[[^\]=]*=[^\]]*\] (?=\S)|^(\[[a-z]+\] )<[\d.]+> ")
@@ -291,8 +292,6 @@ class _Result:
         rows: Rows = {"try it": differences.command if differences else None}
         rows["assumed"] = None if layout.is_brief and not verdict.valid else claims_text(verdict)
         if self.expected:
-            from lab.stages.results.expectation import is_expected, unmet_text
-
             outcome = decode_outcome(verdict.encode())
             unmet = f"{expectation_text(self.expected)} was expected{unmet_text(outcome, self.expected)}"
             rows["expect"] = "as expected" if is_expected(outcome, self.expected) else unmet

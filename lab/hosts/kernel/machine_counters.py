@@ -8,6 +8,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
+lazy import psutil
+
 from checkers.history.lab_events import CpuReading, MemoryKill
 from lab.hosts.kernel.cgroups import THIS_PROCESS
 
@@ -156,8 +158,6 @@ def _first_kill_count(files: list[Path]) -> int:
 
 def free_memory_bytes(process: Path = THIS_PROCESS) -> int:
     """Return the least that is free on the machine and in any cgroup of a `process`, which is its folder in /proc."""
-    import psutil  # imported late, since it would delay the start of a run
-
     free: list[int] = [psutil.virtual_memory().available]
     for folder in limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit

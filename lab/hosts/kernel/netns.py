@@ -14,10 +14,9 @@ import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-if TYPE_CHECKING:
-    from pyroute2 import IPRoute
+lazy from pyroute2 import IPRoute
 
 CLONE_NEWNS = 0x00020000
 CLONE_NEWUSER = 0x10000000
@@ -164,8 +163,6 @@ def open_netlink(fd: int) -> IPRoute:
     IPRoute is given a socket that was made inside the namespace. By itself it keeps one socket for each thread, and
     would silently open the next one in the caller's own namespace.
     """
-    from pyroute2 import IPRoute  # the import takes 0.2 s, so it is done only where it is needed
-
     with inside(fd):
         netlink = socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, 0)
     netlink.bind((0, 0))

@@ -19,7 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+
+lazy from pyroute2 import IPRoute, NetlinkError
 
 from lab.container_spec import HOST_GATEWAY, Endpoint
 from lab.errors import SetupError
@@ -37,9 +38,6 @@ from lab.hosts.networking.endpoints import Endpoints, publishing_rules
 from lab.hosts.networking.libnftables import Nft
 from nemesis.network.nft_socket import NftError
 from nemesis.world import LeverError
-
-if TYPE_CHECKING:
-    from pyroute2 import IPRoute
 
 HOSTS_MAX = 250
 """The host's number is the last octet of its address."""
@@ -365,8 +363,6 @@ class HostInterfaces:
         return f"plugged in eth{line} of {host}"
 
     def _plug(self, host: str, line: int) -> None:
-        from pyroute2 import NetlinkError
-
         state = self._hosts.host(host)
         with inside(self._hosts.switch_fd):
             interface_up(state.ports[line])

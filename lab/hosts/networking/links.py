@@ -22,6 +22,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final, Protocol
 
+lazy from pyroute2 import NetlinkError
+
 from lab.hosts.kernel.netns import inside, interface_up, open_netlink
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.libnftables import Nft
@@ -302,8 +304,6 @@ def route_marked(switch_fd: int, device: str, mark: int, *, far: str = "") -> No
 
     ``far`` is the device through which they come back, if it is another one.
     """
-    from pyroute2 import NetlinkError
-
     link = open_netlink(switch_fd)
     try:
         with inside(switch_fd):

@@ -33,6 +33,7 @@ from nemesis.network.nft import (
 )
 from nemesis.network.nft_socket import Entity, InterruptedDumpError, NftError, NftSocket
 from nemesis.world import LeverError, Matrix, Pair
+lazy from nemesis.network.iptables import IptablesLever
 
 
 class LeverName(StrEnum):
@@ -323,8 +324,6 @@ class LabPortFilter:
 
 def _iptables_lever(hosts: Hosts) -> Lever:
     """Return what cuts links with iptables. Raises LeverError if that program is missing."""
-    from nemesis.network.iptables import IptablesLever
-
     if shutil.which("iptables") is None:
         raise LeverError(f"iptables is missing; {remedies.install('iptables')}")
     return IptablesLever(hosts)

@@ -19,6 +19,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+lazy from pyroute2 import NetlinkError
+
 from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import MachineError, SetupError
 from lab.hosts.cleanup_process import CleanupProcess
@@ -211,8 +213,6 @@ def _line() -> None:
 
 def _netem() -> None:
     def trial(fd: int) -> None:
-        from pyroute2 import NetlinkError
-
         link = open_netlink(fd)
         try:
             link.link("add", ifname="d0", kind="veth", peer={"ifname": "d1"})

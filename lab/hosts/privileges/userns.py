@@ -11,6 +11,7 @@ from typing import NoReturn
 from lab.errors import Alternative, MachineError
 from lab.hosts.kernel.netns import is_linux, new_netns
 from lab.hosts.privileges import remedies
+lazy from lab.hosts.containers import engines
 
 TRY_TIMEOUT_S = 10.0
 
@@ -78,9 +79,7 @@ def require_hosts() -> None:
 
 
 def _start_again(argv: list[str]) -> NoReturn:
-    from lab.hosts.containers.engines import leave_relay_outside
-
-    leave_relay_outside()
+    engines.leave_relay_outside()
     os.execvp(_UNSHARE[0], [*_UNSHARE, "--", *argv])
 
 

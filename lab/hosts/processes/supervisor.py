@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.node_logs.json_lines import readable_line
 from lab.container_spec import Completed
@@ -38,12 +38,10 @@ from lab.hosts.processes.node_table import NodeTable
 from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from lab.permissions import follow_private_parent, read_file
 from nemesis.world import LeverError, NodeState, PortState
-
-if TYPE_CHECKING:
-    from lab.hosts.containers.runtime import Containers, Launch
-    from lab.hosts.file_calls.gate import FileGate
-    from lab.hosts.processes.machines import Machines
-
+lazy from lab.hosts.containers.bundle import stop_signal_of
+lazy from lab.hosts.containers.runtime import Containers, Launch
+lazy from lab.hosts.file_calls.gate import FileGate
+lazy from lab.hosts.processes.machines import Machines
 
 PAUSED_ROUND_S = 5.0  # a poll that overruns its time limit by so much was paused with the lab
 READY_POLL_S = 0.01
@@ -102,8 +100,6 @@ class Supervisor(NodeTable[NodeProcess]):
     def containers(self) -> Containers:
         """What runs the containers. It is imported and made when the first one is launched."""
         if self._containers is None:
-            from lab.hosts.containers.runtime import Containers
-
             self._containers = Containers(self.hosts, self.parent_thread, lambda node: self.sync_disk(node))
         return self._containers
 
@@ -296,8 +292,6 @@ class Supervisor(NodeTable[NodeProcess]):
         elif (container := self.spec(node).container) is None:
             process.send(by)
         else:  # as an engine does, to the first process alone
-            from lab.hosts.containers.bundle import stop_signal_of
-
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process.pid, stop_signal_of(container))
         try:

@@ -16,6 +16,7 @@ from multiprocessing.connection import Connection
 from typing import Any, Final
 
 import msgspec
+lazy import uvloop
 
 from checkers.history.lab_events import MEMBER_CHANGE, MemberChange
 from lab.errors import SetupError, storage_refusal
@@ -116,8 +117,6 @@ def worker_main(spec: WorkerSpec, pipe: Connection, lab_pid: int) -> None:
         )  # Ctrl-C reaches the whole process group, but only the lab must react to it
     try:
         spec.enter()
-        import uvloop  # imported in the child process, while the nodes start
-
         uvloop.run(Worker(spec, pipe).run())
     except SetupError as error:
         with contextlib.suppress(OSError):

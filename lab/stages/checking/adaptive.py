@@ -16,6 +16,7 @@ from lab.plan.schedules.target_choice import FaultWord
 from lab.plan.schedules.tolerated_faults import Envelope, Reach, family_of
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect, Need
+lazy from lab.systems import envelope_of, product_of
 
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
 """The targets that a plan may name for a kind of fault that the envelope allows on one node only."""
@@ -23,8 +24,6 @@ SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-
 
 def outside_envelope(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each fault of an adaptive plan that its system does not promise to survive."""
-    from lab.systems import envelope_of  # imported late, like every system
-
     envelope = envelope_of(plan)
     if refused := [*_refused_situations(plan, envelope)]:
         yield from refused
@@ -60,8 +59,6 @@ def _with_faults_of_situations(plan: Plan, envelope: Envelope) -> Plan:
 
 def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
     """Return why adaptive faults cannot draw a word that belongs to an operation; empty if they can."""
-    from lab.systems import product_of
-
     kind = kind_of(word)
     effects = effects_of(word)
     for operation, reason in envelope.refused_operations.items():
@@ -78,8 +75,6 @@ def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
 def with_adaptive_defaults(plan: Plan) -> Plan:
     """Return an adaptive plan with the families of its seed, unless it names faults. Adaptive faults may miss their
     moments, and may be too short for any operation to meet them."""
-    from lab.systems import envelope_of
-
     envelope = envelope_of(plan)
     plan = _with_faults_of_situations(plan, envelope)
     faults = plan.nemesis.faults or drawn_families(envelope, plan.seed or 0)

@@ -47,6 +47,8 @@ from lab.systems.registry import product_of
 from lab.version import VERSION, commit
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect, Need
+lazy from lab.stages.checking.adaptive import outside_envelope, with_adaptive_defaults
+lazy from lab.stages.extensions.loading import checked_digests
 
 NOWHERE: Final = Source("")
 """The source of plans that a program made. Their mistakes have no file and no line."""
@@ -156,9 +158,6 @@ def _checked(
     plan = product.with_possible_load(resolve(plan))
     plan, about_distance = with_time_for_distance(with_paced_polls(product.with_usual_routing(plan)))
     if plan.nemesis.adaptive:
-        # These load the situations of searches, which other plans do not need.
-        from lab.stages.checking.adaptive import outside_envelope, with_adaptive_defaults
-
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
         plan = with_adaptive_defaults(plan)
@@ -309,7 +308,5 @@ def resolve(plan: Plan) -> Plan:
         of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
     versions = of_lab | plan.versions
     if plan.files:
-        from lab.stages.extensions.loading import checked_digests  # imported late, since few plans have files
-
         versions |= checked_digests(plan)
     return msgspec.structs.replace(plan, seed=seed_of(plan), versions=versions)

@@ -13,6 +13,7 @@ from lab.plan.settings.resolved import Resolved
 from lab.systems.interface.changes import changes_of
 from lab.systems.product import FULL_POLL
 from lab.systems.registry import product_of
+lazy from lab.stages.checking.remedied import with_changes
 
 BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": FULL_POLL}
 """With 200 ms, a message was often still unread when its broker failed, which changed the consumers' downtime."""
@@ -34,8 +35,6 @@ class CpuSavings:
 
     def apply(self, tables: Mapping[str, Any]) -> dict[str, Any]:
         """Return the tables of a plan with these changes."""
-        from lab.stages.checking.remedied import with_changes
-
         cluster = {**self.cluster_keys, **tables.get("cluster", {})}
         load = {**self.load_keys, **tables.get("load", {})}
         return with_changes({**tables, "cluster": cluster, "load": load}, self.settings)

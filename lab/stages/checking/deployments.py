@@ -16,6 +16,7 @@ from nemesis.effects import Effect, Need
 from nemesis.levers.operator_levers import ConsumerChange, Deployment
 from nemesis.timing.moments import AtMoment
 from nemesis.vocabulary import effects_of
+lazy from nemesis.clients.deploy import Deploy
 
 
 def why_impossible(text: str, plan: Plan) -> str:
@@ -183,8 +184,6 @@ def _parse_deployments(texts: Iterable[str]) -> list[Deployment]:
     found = []
     for text in texts:
         if effects_of(text).has(Effect.CHANGES_CONSUMERS):
-            from nemesis.clients.deploy import Deploy
-
             with contextlib.suppress(CatalogueError):  # the check of that step reports it
                 fault = parse(text).fault()
                 step = fault.inner if isinstance(fault, AtMoment) else fault  # unwraps a `when=` trigger

@@ -14,6 +14,7 @@ from lab.plan.synonyms import nearest
 from lab.plan.topology import topology_of
 from nemesis.catalogue import kind_of
 from nemesis.vocabulary import is_fault_file
+lazy from lab.plan.schedules.situations.catalogue import BY_ID
 
 ADAPTIVE: Final = ("nemesis", "adaptive")
 
@@ -54,8 +55,6 @@ def _episode_mistakes(plan: Plan) -> Iterator[Mistake]:
     names = plan.nemesis.situations
     if not names:
         return
-    from lab.plan.schedules.situations.catalogue import BY_ID
-
     if not plan.nemesis.adaptive:
         yield Mistake("nemesis.situations needs nemesis.adaptive = true", ("nemesis", "situations"))
     for number, name in enumerate(names):

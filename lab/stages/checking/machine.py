@@ -6,6 +6,8 @@ from lab.hosts.privileges.userns import require_linux
 from lab.plan.plan import Plan
 from lab.plan.topology import disk_of, disks_fail, has_effect, needs_slow_links, watches_files
 from nemesis.effects import Need
+lazy from lab.hosts.privileges import abilities
+lazy from lab.hosts.privileges.abilities import OF_NEEDS
 
 
 def refuse_lacking(plan: Plan) -> None:
@@ -25,11 +27,9 @@ def refuse_lacking(plan: Plan) -> None:
     needs += [Need.SLOW_LINKS] if needs_slow_links(plan) else []
     if disk == "folder" and not needs:
         return
-    from lab.hosts.privileges.abilities import OF_NEEDS, missing  # imported late, since it loads all fault injection
-
     names = [name for need, name in OF_NEEDS.items() if need in needs]
     names += [] if disk == "folder" else ["private-mounts", f"loop-{disk}"]
-    if lacking := missing(*names):
+    if lacking := abilities.missing(*names):
         message = f"this machine cannot run the plan; it lacks {lacking} (`lab doctor` lists all)"
         if disk == "folder" or remedies.is_root():
             raise MachineError(message)

@@ -25,6 +25,10 @@ from lab.recording.rundir import LATEST
 from lab.systems.registry import known_losses_of, product_of
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
+lazy from checkers.check_catalogue import CHECKERS
+lazy from checkers.declarations.check_names import known_words
+lazy from checkers.history.meta import GATE_NAMES
+lazy from nodes.remoting.client import split_address
 
 GROUP_PUNCTUATION = "%|_-"  # RocketMQ class Validators
 
@@ -73,8 +77,6 @@ def _unknown_expectation(expect: str) -> Iterator[Mistake]:
     """Yield a mistake unless judge.expect names a verdict, or something that can make a run invalid."""
     if expect in ("", LOST, *VERDICTS):
         return
-    from checkers.check_catalogue import CHECKERS  # imported late, since it loads numpy
-
     findings = [
         finding
         for checker in CHECKERS
@@ -92,8 +94,6 @@ def _unknown_expectation(expect: str) -> Iterator[Mistake]:
 
 
 def _checkers() -> tuple[str, ...]:
-    from checkers.declarations.check_names import known_words  # imported late, since most plans name no check
-
     return known_words()
 
 
@@ -101,8 +101,6 @@ def wrong_limits(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about gates and bounds that no check knows, and that would therefore never be applied."""
     if not plan.judge.gates and not plan.judge.bounds:
         return
-    from checkers.history.meta import GATE_NAMES  # imported late, since it loads numpy
-
     for table, limits, known in (
         ("gates", plan.judge.gates, GATE_NAMES),
         ("bounds", plan.judge.bounds, tuple(PLAN_BOUNDS)),
@@ -204,8 +202,6 @@ def refused_names(plan: Plan) -> Iterator[Mistake]:
 def wrong_webhook(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake if the address at which alerts are accepted is none."""
     if address := plan.monitor.webhook:
-        from nodes.remoting.client import split_address  # imported late, since most plans have no webhook
-
         try:
             split_address(address)
         except ValueError:  # the text is not shown, since it may be a URL with a token

@@ -7,7 +7,7 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.faults.restarts import Hang, HangSign
@@ -22,9 +22,7 @@ from lab.stages.draining.drain_readiness import EXTENSION
 from lab.stages.draining.held_messages import HeldMessages
 from lab.stages.waits import Waits
 from lab.systems.interface.contract import View, Views
-
-if TYPE_CHECKING:
-    from lab.stages.draining.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
+lazy from lab.stages.draining.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
 
 _PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]
 READY_POLL_S: Final = 0.1

@@ -33,6 +33,8 @@ from lab.stages.loading.load_phase import WORKER_READY_S, LoadPhase
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.stages.waits import Waits
 from lab.systems import product_of
+lazy from lab.load.workloads.control_key import needed_control_key, needed_control_lock
+lazy from lab.load.workloads.final_state import needed_reads
 
 
 async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None) -> None:
@@ -250,8 +252,6 @@ async def read_keys(
     cluster: TestCluster, workers: ClientWorkers, model: ModelTraits, run: str, round_number: int, deadline_ns: int
 ) -> tuple[bool, str]:
     """Have the workers make the final reads; return whether all were answered in time, with a description."""
-    from lab.load.workloads.final_state import needed_reads  # runs with messages do not need its imports
-
     journals = [cluster.folder.journal(host) for host in cluster.topology.clients]
     reads = await asyncio.to_thread(needed_reads, journals, model, run)
     if not reads.count:
@@ -272,8 +272,6 @@ async def _try_control_key(
 ) -> None:
     """If the ``finished`` reads lack a kept key that may have expired, repeat its calls on a new key, with the same
     time between them."""
-    from lab.load.workloads.control_key import needed_control_key
-
     workload = product_of(cluster.plan).workload(cluster.plan)
     assert workload is not None, "the plan has a workload without messages"
     control = await asyncio.to_thread(needed_control_key, journals, workload.model, workload.model_traits, run)
@@ -291,8 +289,6 @@ async def _try_control_lock(
 ) -> None:
     """If a kept lock was granted again, take a new one, and ask for it again at the same age. The wait has no limit,
     since a sound lock would otherwise stay undecided; it is never much longer than the run was."""
-    from lab.load.workloads.control_key import needed_control_lock
-
     control = await asyncio.to_thread(needed_control_lock, journals, run)
     if control is None:
         return

@@ -31,6 +31,7 @@ from lab.systems.interface.contract import Calls, StoredMessage, TopicIncomplete
 from nemesis.effects import Effect
 from nemesis.levers.disk_levers import LOOK, SYNCED, UNSYNCED
 from nemesis.world import LeverError, NodeState
+lazy from lab.hosts.containers.layers import resolved
 
 PIECE: Final = 4 << 20
 SET_ASIDE_FOLDER: Final = ".brokerlab-set-aside"
@@ -329,8 +330,6 @@ def _tmpfs_mounts_containing(
     """Return the tmpfs mounts of these running containers that have one of the needles, each with its node."""
     if not needles:
         return []
-    from lab.hosts.containers.layers import resolved
-
     places = []
     for node, container in containers.items():
         mounts = [mount.target for mount in container.all_mounts if mount.kind is MountKind.TMPFS]

@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
@@ -19,10 +19,8 @@ from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, InSteps, Rec
 from nemesis.phrases import phrase_of
 from nemesis.recorded_choices import ReplayRandom
 from nemesis.world import World
-
-if TYPE_CHECKING:
-    from lab.stages.faults.fault_waits import Pacing, Service
-    from lab.stages.faults.recorded_faults import RecordedFaults
+lazy from lab.stages.faults.fault_waits import Pacing, Service
+lazy from lab.stages.faults.recorded_faults import RecordedFaults
 
 INTENDED_OVERLAP_NS: Final = 1_000_000_000
 """Changes of members that are planned less than this apart are meant to overlap."""

@@ -4,7 +4,7 @@ log files. Implements `nemesis.world.Watch`."""
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from checkers.node_logs.json_lines import readable_line
 from lab.hosts.processes.log_tails import LogTails
@@ -12,9 +12,7 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import Views
 from nemesis.timing.log_pattern import LogPattern
 from nemesis.world import Election, Lag, Sighting
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 LOG_POLL_S: Final = 0.002
 LAGGING_NODE_POLL_S: Final = 0.02  # of a node that is behind: its catch-up may be over in a tenth of a second

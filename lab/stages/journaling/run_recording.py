@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 from msgspec.structs import replace
+lazy from multiprocessing_logging import install_mp_handler
 
 from checkers.history.lab_events import MEMORY_KILL, MemoryKill
 from checkers.safe_files import replace_file
@@ -25,6 +26,7 @@ from lab.stages.journaling.machine_watch import MachineWatch
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems import product_of
 from lab.systems.interface.contract import Views
+lazy from lab.stages.extensions.loading import files_of
 
 KILLED_CHILD_CODE: Final = 137
 """The exit code of a start script or a container whose server got SIGKILL."""
@@ -125,8 +127,6 @@ def _collect_from_workers(logger: logging.Logger) -> None:
     The library demands that `fork` is the default start method, which it is not from Python 3.14 on. The lab forks its
     workers explicitly, so the default is changed only for this call.
     """
-    from multiprocessing_logging import install_mp_handler
-
     default_method = multiprocessing.get_start_method(allow_none=True)
     multiprocessing.set_start_method("fork", force=True)
     try:
@@ -153,8 +153,6 @@ def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
     if load.has_workload_file and (workload := product.workload(plan)) is not None:
         load = replace(load, workload=_write_copy(folder, WORKLOAD_FOLDER, load.workload, workload.file.source))
     if plan.files:
-        from lab.stages.extensions.loading import files_of  # imported late, since few plans have files
-
         copies = [_write_copy(folder, FILES_FOLDER, name, file.source) for name, file in files_of(plan).items()]
         plan = replace(plan, files=tuple(copies))
     return replace(plan, cluster=cluster, load=load)

@@ -19,6 +19,7 @@ from lab.stages.loading.overtime import COUNT_LAG_S, POLL_S, recovery_limit_ns
 from lab.stages.tested_cluster.lost_leaders import lost_leader
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.stages.waits import Waits
+lazy from checkers.facts.queues.subscriptions import required_sends
 
 ATTEMPTS_MARGIN: Final = 1.5
 """Sends are due at slightly irregular times, so a fault lasts this much longer than its attempts need on average."""
@@ -99,8 +100,6 @@ class GateWaits:
         """Return the part of a gate that applies to a group. It is less for one whose topics get little of the load."""
         if self._meta.traits.routes is None:
             return gate
-        from checkers.facts.queues.subscriptions import required_sends  # imported late, since it loads numpy
-
         return required_sends(self._meta, group, gate)
 
     def _acknowledged(self) -> Counter[str]:

@@ -44,6 +44,7 @@ from nemesis.fault import Record, Verified
 from nemesis.flaws import LeverFlaw, with_flawed_levers
 from nemesis.phrases import phrase_of
 from nemesis.world import World
+lazy from lab.stages.loading.store_aging import age_stores
 
 WORKER_READY_S: Final = 20.0  # without the start of a client library that has a limit of its own
 BEGIN_DELAY_NS: Final = 5_000_000
@@ -320,8 +321,6 @@ class LoadPhase:
         """Wait until the load has filled the brokers' stores as far as the plan's table [aging] asks; return at once if
         it asks for nothing."""
         if self.cluster.plan.aging.is_wanted:
-            from lab.stages.loading.store_aging import age_stores
-
             self._status_line.is_aging = True
             await age_stores(self.cluster, self.clock, self.acknowledged, self.waits, self.recording.record, self.show)
             self._status_line.is_aging = False

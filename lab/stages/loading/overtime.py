@@ -13,6 +13,7 @@ from lab.stages.waits import Waits
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
+lazy from checkers.history.meta import Gates
 
 MIN_RECOVERY_WAIT_S: Final = 20.0
 LONGEST_S: Final = 90.0
@@ -36,8 +37,6 @@ def recovery_limit_ns(recover_s: float) -> int:
 
 def _minimum_for_verdict(gates: Mapping[str, float], name: str) -> float:
     """Return the minimum activity (gate) with this name that a verdict needs: the run's own value, or the default."""
-    from checkers.history.meta import Gates  # imported late, since it loads numpy
-
     return gates.get(name, getattr(Gates(), name))
 
 

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -22,9 +21,7 @@ from nemesis.effects import Effect
 from nemesis.fault import Record
 from nemesis.levers.operator_levers import Change
 from nemesis.world import LeverError, NodeState
-
-if TYPE_CHECKING:
-    from lab.stages.observing.monitoring_process import MonitoringProcess
+lazy from lab.stages.observing.monitoring_process import MonitoringProcess
 
 
 def name_server_addresses(cluster: TestCluster) -> tuple[str, ...]:
@@ -51,8 +48,6 @@ class Observers:
         cluster = self._cluster
         if not cluster.plan.monitor.watches:
             return
-        from lab.stages.observing.monitoring_process import MonitoringProcess
-
         (host,) = cluster.topology.monitors
         name_servers = ";".join(name_server_addresses(cluster))
         self._monitoring = MonitoringProcess(

@@ -3,15 +3,13 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.plan.topology import Group
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import GroupCalls, View
 from nemesis.world import LeverError
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 POLL_INTERVAL_S: Final = 0.25
 ROUTE_REFRESH_MARGIN_S: Final = 1.0

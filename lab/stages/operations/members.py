@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from lab.plan.topology import Group, majority
 from lab.stages.tested_cluster.guarantees import SendGuarantees
@@ -11,9 +11,7 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import Membership, View
 from nemesis.fault import HalfDoneError, noting_steps
 from nemesis.world import Configuration, LeverError, NodeState
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 START_S: Final = 20.0  # time limit until a node that joins answers
 LEADER_S: Final = 10.0  # time limit until the group has a leader that accepts the call, elections included

@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
-from typing import TYPE_CHECKING
 
 from checkers.facts.faults.operator_actions import Action
 from lab.plan.plan import COPIED
@@ -10,10 +9,8 @@ from lab.plan.topology import Group
 from lab.stages.tested_cluster.guarantees import SendGuarantees
 from lab.stages.tested_cluster.roles import Roles
 from nemesis.world import LeverError, RoleReport
-
-if TYPE_CHECKING:
-    from lab.stages.operations.members import Members
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.operations.members import Members
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 
 class Operator:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -13,9 +13,7 @@ from lab.infrastructure import REPAIR_EXIT_CODE, REPAIR_OUTPUT, NodeExit, NodeSp
 from lab.permissions import read_file
 from lab.stages.operations.restarts import NodeRestarts
 from nemesis.world import LeverError, NodeState
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 POLL_S: Final = 0.02
 MAX_OUTPUT_LINES: Final = 8

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -29,10 +29,8 @@ from nemesis.effects import Need
 from nemesis.levers.operator_levers import Change, Reported
 from nemesis.vocabulary import kinds_with
 from nemesis.world import LeverError, NodeState, PortState
-
-if TYPE_CHECKING:
-    from lab.stages.operations.members import Members
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.operations.members import Members
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 MIN_DOWNTIME_S: Final = 1.0
 SENDS_WHILE_DOWN: Final = 30

@@ -3,7 +3,7 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.text.formatting import plural
 from lab.stages.tested_cluster.roles import Roles
@@ -11,9 +11,7 @@ from lab.systems.interface.contract import TopicChanges, Views
 from nemesis.fault import MissedError
 from nemesis.levers.operator_levers import TopicChange, TopicRequest
 from nemesis.world import LeverError
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 SCRATCH_NAME_TEMPLATE: Final = "brokerlab-other-{number}"
 # What a broker reports about a topic or a consumer group:

@@ -24,6 +24,8 @@ from lab.stages.results.settings import differences, read_tables
 from lab.stages.results.spread import ENOUGH_RUNS, SEND_FIGURES, Difference, has_latency, send_differences
 from lab.stages.results.trusted_code import NO_CODE
 from nemesis.phrases import phrase_of
+lazy from checkers.history.event import HistoryError
+lazy from lab.stages.results.judged_run import judge_run
 
 SEARCHED: Final = 40
 """The most runs of a plan that are read, those nearest in time."""
@@ -175,10 +177,6 @@ def _read_judged(folder: RunDir, notes: list[str]) -> StoredRun:
     run = read_run(folder.path)
     if not run.outcome.outdated:
         return run
-    # imported late, since they load numpy
-    from checkers.history.event import HistoryError
-    from lab.stages.results.judged_run import judge_run
-
     try:
         verdict = judge_run(folder.path, NO_CODE)
     except OSError, HistoryError:

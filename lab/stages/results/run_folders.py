@@ -11,6 +11,7 @@ from typing import Final
 from lab.errors import PlanError
 from lab.hosts.manifest import owner_of
 from lab.recording.rundir import LATEST, SEARCH, UP, RunDir
+lazy from lab.plan.synonyms import did_you_mean, meant_word
 
 PREVIOUS: Final = "previous"
 ASSESSMENT_RUNS: Final = "assessment.jsonl"
@@ -104,8 +105,6 @@ def require_run(name: str, runs: Path) -> RunDir:
         raise PlanError(f"there are no runs in {runs}; `lab run demo` creates one")
     if name == PREVIOUS:
         raise PlanError(f"there is only one run in {runs}")
-    from lab.plan.synonyms import did_you_mean, meant_word  # a slow import, needed only for this error
-
     raise PlanError(f"no run is called {name}{did_you_mean(meant_word(name, names))}; `lab runs` lists them")
 
 

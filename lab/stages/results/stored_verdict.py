@@ -13,6 +13,8 @@ from lab.errors import deferred_write_error
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import read_outcome
+lazy from checkers.report import html
+lazy from lab.stages.results.settings import changed_settings, read_tables, settings_text
 
 
 def store_verdict(folder: RunDir, verdict: Verdict, history: History, model: Any) -> None:
@@ -44,10 +46,8 @@ def _write_verdict(folder: RunDir, verdict: Verdict) -> None:
 
 def store_report(folder: RunDir, verdict: Verdict, history: History, model: Any) -> None:
     """Write only report.html to a run's folder."""
-    from checkers.report.html import write_report
-
     with deferred_write_error():
-        write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
+        html.write_report(verdict, history, folder.report, changed=_changed_settings_text(folder), model=model)
 
 
 def unrepeated_checks(folder: RunDir, verdict: Verdict, history: History) -> list[str]:
@@ -73,8 +73,6 @@ def unrepeated_checks(folder: RunDir, verdict: Verdict, history: History) -> lis
 
 def _changed_settings_text(folder: RunDir) -> str | None:
     """Return how the run's settings differ from its plan; None if the plan cannot be read."""
-    from lab.stages.results.settings import changed_settings, read_tables, settings_text
-
     try:
         return settings_text(changed_settings(read_tables(folder)))
     except OSError, ValueError, RecursionError:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 from lab.plan.plan import Plan
 from lab.plan.user_files import check_files
 from lab.systems import product_of
+lazy from lab.stages.extensions.checks import checks_in
+lazy from lab.stages.extensions.loading import files_of, loaded_files
 
 if TYPE_CHECKING:
     from checkers.export.user_checks import UserCheck
@@ -31,16 +33,10 @@ def code_of_plan(plan: Plan) -> TrustedCode:
     model = None if workload is None else workload.own_model
     if not check_files(plan):
         return TrustedCode(model=model)
-    from lab.stages.extensions.checks import checks_in  # imported late, since it loads numpy
-    from lab.stages.extensions.loading import files_of
-
     files = files_of(plan)
     return TrustedCode(checks_in(files[name] for name in check_files(plan)), model)
 
 
 def code_in_files(paths: Sequence[str], model: Any) -> TrustedCode:
     """Execute the files that --checker names, and return their checks with `model`. Raises PlanError."""
-    from lab.stages.extensions.checks import checks_in
-    from lab.stages.extensions.loading import loaded_files
-
     return TrustedCode(checks_in(loaded_files(paths, digests={}).values()), model)

@@ -10,6 +10,7 @@ from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.world import LeverError
+lazy from lab.stages.tested_cluster.masters import Masters
 
 
 async def start_nodes(
@@ -25,8 +26,6 @@ async def start_nodes(
         kill = recording.memory_kills[0]
         raise SetupError(f"the kernel killed the starting {kill.node} for lack of memory: {kill.limit_text}") from None
     if further_topics := [topic for topic in cluster.plan.cluster.topics if topic != cluster.plan.load.topic]:
-        from lab.stages.tested_cluster.masters import Masters
-
         try:
             await Masters(cluster).create_topics(further_topics)
         except LeverError as error:

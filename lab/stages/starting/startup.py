@@ -2,16 +2,14 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.errors import SetupError
 from lab.infrastructure import NodeNotReadyError
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import NodeRole
 from nemesis.world import NodeState
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 JOINING_S: Final = 5.0
 """A group that lies on only some of the brokers is complete when no further replica has joined for so long."""

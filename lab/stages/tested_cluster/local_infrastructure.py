@@ -5,7 +5,7 @@ import contextlib
 from collections import Counter
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lab.errors import MachineError, SetupError
 from lab.hosts.kernel.netns import NamespaceError
@@ -23,16 +23,17 @@ from lab.systems import product_of
 from nemesis import world
 from nemesis.effects import Need
 from nemesis.world import LeverError
+lazy from lab.hosts.clocks.host_clocks import Clocks, new_folder
+lazy from lab.hosts.file_calls.gate import ENDED, FileGate
+lazy from lab.hosts.file_calls.system_calls import SYNCFS, SYSTEM_CALLS, WITHOUT_WRITES, SystemCall
+lazy from lab.hosts.file_calls.trial import obstacle_to_holding
+lazy from lab.hosts.processes.limits import Limits
+lazy from lab.hosts.processes.machines import Machines
+lazy from lab.hosts.processes.sampling import INTERVAL_S, Sampler
+lazy from lab.hosts.storage.disks import FileSystem
+lazy from lab.recording.file_operations import write_file_operations
+lazy from lab.stages.tested_cluster.store_disks import StoreDisks
 lazy from nemesis.timing.write_orders import WriteGate
-
-if TYPE_CHECKING:
-    from lab.hosts.clocks.host_clocks import Clocks
-    from lab.hosts.file_calls.gate import FileGate
-    from lab.hosts.file_calls.system_calls import SystemCall
-    from lab.hosts.processes.limits import Limits
-    from lab.hosts.processes.machines import Machines
-    from lab.hosts.processes.sampling import Sampler
-    from lab.stages.tested_cluster.store_disks import StoreDisks
 
 FUSE: Final = "fuse"
 PRELOAD: Final = "preload"
@@ -149,8 +150,6 @@ class LocalInfrastructure:
         Writes are included if a planned fault needs them, or if manual faults may wait for any call (`file_moments`).
         """
         if watches_files(self._plan):
-            from lab.hosts.file_calls.system_calls import SYSTEM_CALLS, WITHOUT_WRITES
-
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
             self.files = await self._open_syscall_watcher(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
 
@@ -171,9 +170,6 @@ class LocalInfrastructure:
 
         Failures are normally injected by a FUSE layer. A fault that really fills the disk needs that layer left out.
         """
-        from lab.hosts.storage.disks import FileSystem
-        from lab.stages.tested_cluster.store_disks import StoreDisks
-
         has_fill_fault = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
         may_fail = has_fill_fault or disks_fail(self._plan) or FUSE in self._features_to_prepare
         log_files = self._log_files if has_fill_fault else None  # without FUSE, only the logs show a full disk
@@ -191,9 +187,6 @@ class LocalInfrastructure:
         A power cut is refused for a node that has made such a call, since it would lose data that the node has synced.
         Without interception, it is refused for all servers but those of the shipped systems, which make no such call.
         """
-        from lab.hosts.file_calls.system_calls import SYNCFS
-        from lab.hosts.file_calls.trial import obstacle_to_holding
-
         disks.power.may_call_syncfs = product_of(self._plan).may_call_syncfs(self._plan)
         ignores_syncfs = any(map(disks.power.ignores_syncfs, self._topology.nodes))
         is_intercepted = self._syscall_watcher is not None
@@ -203,9 +196,6 @@ class LocalInfrastructure:
     async def write_gate(self) -> WriteGate:
         """Return what holds the writes of users' programs; the first call starts its process. Raises LeverError if this
         machine does not allow that."""
-        from lab.hosts.file_calls.gate import FileGate
-        from lab.hosts.file_calls.trial import obstacle_to_holding
-
         if self.processes.program_gate is None:
             if obstacle := await asyncio.to_thread(obstacle_to_holding):
                 raise LeverError(obstacle)
@@ -242,8 +232,6 @@ class LocalInfrastructure:
     ) -> None:
         """Start to write the resource use of processes to the run's folder periodically. ``running`` returns their pids
         by name, and ``extras`` further values for a node's sample."""
-        from lab.hosts.processes.sampling import INTERVAL_S, Sampler  # imported late, since psutil takes long
-
         interval_s = self._plan.poll_pause_s(INTERVAL_S)
         self._sampler = Sampler(running, self._folder.metrics, interval_s=interval_s, extras=extras)
         self._sampler.start()
@@ -256,8 +244,6 @@ class LocalInfrastructure:
     async def write_file_operations(self) -> None:
         """Write to the run's folder how often the nodes have made each kind of file operation, if these are watched."""
         if self.files is not None:
-            from lab.recording.file_operations import write_file_operations
-
             with contextlib.suppress(LeverError):
                 self._file_operations.update(await self.files.take_counts())
                 write_file_operations(self._folder, self._file_operations, self.files.crashes)
@@ -272,8 +258,6 @@ class LocalInfrastructure:
         self.abandon()  # removes the hosts
         gates = self._syscall_watcher, None if self._supervisor is None else self._supervisor.program_gate
         if any(gate is not None and gate.has_failed for gate in gates):
-            from lab.hosts.file_calls.gate import ENDED  # says that the watching process has ended
-
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     async def _end_processes(self) -> None:
@@ -307,8 +291,6 @@ class LocalInfrastructure:
 
     async def _open_syscall_watcher(self, calls: Collection[SystemCall]) -> FileGate:
         """Start and return the process (`FileGate`) that intercepts these system calls of nodes. Raises SetupError."""
-        from lab.hosts.file_calls.gate import FileGate
-
         plan = self._plan
         topology = self._topology
         roles = {node: topology.role_of(node) for node in topology.nodes}
@@ -322,8 +304,6 @@ class LocalInfrastructure:
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
         """Give each host its own processes and folders. Raises SetupError."""
-        from lab.hosts.processes.machines import Machines
-
         topology = self._topology
         programs = {node: topology.role_of(node) for node in topology.nodes}
         try:
@@ -339,8 +319,6 @@ class LocalInfrastructure:
             if may_change_clocks:
                 self._prepare_clocks(supervisor)
             if self._with_limits:
-                from lab.hosts.processes.limits import Limits
-
                 self.limits = Limits(supervisor, self._manifest)
                 supervisor.place = self.limits.place  # puts each new process under its limits
         except (LeverError, OSError) as error:
@@ -348,8 +326,6 @@ class LocalInfrastructure:
 
     def _prepare_clocks(self, supervisor: Supervisor) -> None:
         """Let nodes start with adjustable clocks, whose files lie in a temporary folder."""
-        from lab.hosts.clocks.host_clocks import Clocks, new_folder
-
         folder = new_folder()
         # Both calls only register the folder, for its removal after the lab has ended.
         self._manifest.will_create(Kind.FOLDER, folder)

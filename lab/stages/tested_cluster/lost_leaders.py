@@ -1,15 +1,11 @@
 """Recognizes a group that cannot get a leader by itself any more, so that the lab does not wait for one."""
 
-from typing import TYPE_CHECKING
-
 from checkers.declarations.claims import Claims
 from checkers.facts.leaders.lost_leaders import LostLeader, Obstacle
 from lab.plan.topology import Group
 from lab.stages.tested_cluster.roles import Roles
 from nemesis.world import NodeState
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 
 def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLeader | None:

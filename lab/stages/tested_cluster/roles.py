@@ -5,7 +5,7 @@ import re
 from collections import defaultdict, deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.plan.schedules.threads import client_reports
 from lab.plan.topology import NAMESRV, PROXY, Group, controller_parts, groups_of_faults
@@ -14,9 +14,7 @@ from lab.systems.interface.contract import View, Views
 from nemesis.effects import Effect
 from nemesis.targets import NON_LEADER
 from nemesis.world import Lag, NodeState, Part, Role, RoleReport
-
-if TYPE_CHECKING:
-    from lab.stages.tested_cluster.running_cluster import RunningCluster
+lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 GENERIC_ROLE_BY_NAME = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
 """The roles beside the brokers for which faults have words of their own."""

@@ -10,7 +10,7 @@ import random
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -43,9 +43,7 @@ from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.levers.custom_levers import UserFaults
 from nemesis.levers.network_levers import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
-
-if TYPE_CHECKING:
-    from lab.stages.operations.members import Members
+lazy from lab.stages.operations.members import Members
 
 ZONE_DELAY_CHECK_ATTEMPTS: Final = 5
 RESTART_S: Final = 1.0
@@ -100,8 +98,6 @@ class TestCluster:
         self.guarantees = SendGuarantees(self.system)  # what an acknowledgement promises now
         self._membership: Members | None = None
         if (membership := self.system.abilities.membership) is not None:
-            from lab.stages.operations.members import Members
-
             self._membership = Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)  # promotes and replaces nodes
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)

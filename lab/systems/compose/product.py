@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -15,16 +15,19 @@ from lab.plan.system_names import ENTRIES
 from lab.systems.product import RELEASE_TIME_LIMIT, Choices
 from lab.systems.system_files.mode_plans import mode_mistakes
 from lab.systems.system_files.product import FileProduct
-
-if TYPE_CHECKING:
-    from checkers.declarations.claims import Claims
-    from lab.infrastructure import Hosts
-    from lab.plan.topology import Topology
-    from lab.recording.rundir import RunDir
-    from lab.systems.compose.compose_file import ComposeFile
-    from lab.systems.interface.contract import System
-    from lab.systems.product import Survey
-    from nemesis.levers.operator_levers import Change
+lazy from checkers.declarations.claims import Claims
+lazy from lab.hosts.containers.images import MissingImageError
+lazy from lab.infrastructure import Hosts
+lazy from lab.plan.topology import Topology
+lazy from lab.recording.rundir import RunDir
+lazy from lab.systems.compose import system
+lazy from lab.systems.compose.compose_file import ORIGINAL, ComposeFile, compose_file_at
+lazy from lab.systems.compose.system import SystemOfServices
+lazy from lab.systems.interface.changes import changes_of
+lazy from lab.systems.interface.contract import System
+lazy from lab.systems.product import Survey
+lazy from lab.systems.system_files.calls.plan_checks import with_default_workload
+lazy from nemesis.levers.operator_levers import Change
 
 COMPOSE_FAULTS: Final = (
     {"kind": "kill:leader", "at": "5s", "for": "8s"},
@@ -47,14 +50,12 @@ class ComposeProduct(FileProduct):
     def default_tables(self, choices: Choices) -> dict[str, Any]:
         """The plan is named after the file, or after its folder if the file has Compose's usual name. The power cut
         comes last and after a calm time, so that it finds fresh messages."""
-        from lab.systems.compose.system import can_cut_power
-
         path = Path(choices.system).absolute()
         name = path.parent.name if path.stem in ("compose", "docker-compose") else path.stem
         tables: dict[str, Any] = {"name": name if PLAN_NAME.fullmatch(name) else "compose", "load": {**COMPOSE_LOAD}}
         if choices.faults:
             return tables | {"time_limit": RELEASE_TIME_LIMIT}
-        faults = list(COMPOSE_FAULTS if can_cut_power() else COMPOSE_FAULTS[:-1])
+        faults = list(COMPOSE_FAULTS if system.can_cut_power() else COMPOSE_FAULTS[:-1])
         return tables | {"time_limit": "80s" if len(faults) == len(COMPOSE_FAULTS) else "60s", "fault": faults}
 
     def with_roles(self, plan: Plan, source: Source) -> Plan:
@@ -91,8 +92,6 @@ class ComposeProduct(FileProduct):
 
     def version_to_return_to(self, plan: Plan) -> str:
         """Before the survey it is not known which services are the brokers."""
-        from lab.systems.compose.compose_file import ORIGINAL
-
         if not plan.cluster.services:
             return ORIGINAL
         services = self._compose_file(plan).project.services
@@ -100,8 +99,6 @@ class ComposeProduct(FileProduct):
         return ORIGINAL if others else first
 
     def change_refusal(self, plan: Plan, change: Change) -> str:
-        from lab.hosts.containers.images import MissingImageError
-
         if change.settings:
             return "the servers run with the settings of the compose file; only their image can change"
         try:
@@ -110,9 +107,6 @@ class ComposeProduct(FileProduct):
             raise SetupError(f"roll: {error}") from None
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        from lab.systems.compose.compose_file import ORIGINAL
-        from lab.systems.interface.changes import changes_of
-
         versions = dict.fromkeys(change.version for _, change in changes_of(plan))
         images = [f"the image {version} in a roll" for version in versions if version not in ("", ORIGINAL)]
         return [f"the containers of {plan.cluster.system}", *images]
@@ -141,13 +135,9 @@ class ComposeProduct(FileProduct):
         return {word: AgingSign(sign.files, is_replaced=sign.is_replaced) for word, sign in signs.items()}
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
-        from lab.systems.compose.system import SystemOfServices
-
         return SystemOfServices(plan, topology, folder, hosts)
 
     def _compose_file(self, plan: Plan) -> ComposeFile:
-        from lab.systems.compose.compose_file import ComposeFile
-
         file = self.system_file(plan)
         assert isinstance(file, ComposeFile)
         return file
@@ -163,9 +153,6 @@ def _with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may
     """Return the plan with the nodes, the digest and the images of its compose file, and what the user should see
     before the start. With ``may_start`` the services are started for a survey if that is needed. The plan must have the
     absolute path of the file. Raises PlanError and SetupError."""
-    from lab.systems.compose.compose_file import compose_file_at
-    from lab.systems.system_files.calls.plan_checks import with_default_workload
-
     file, remarks = compose_file_at(Path(plan.cluster.system), may_start=may_start)
     roles = file.findings.roles(file.project)
     name = file.project.path.name

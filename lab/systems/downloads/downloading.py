@@ -15,6 +15,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, Protocol
 
+lazy import psutil
+
 from lab.errors import SetupError
 from lab.interrupts import interrupts_deferred
 from lab.permissions import OTHERS_WRITE, make_folders
@@ -233,8 +235,6 @@ def tool_output(argv: Sequence[str], folder: Path, env: Mapping[str, str] | None
 
 
 def _kill_with_children(tool: subprocess.Popen[str]) -> None:
-    import psutil
-
     if tool.poll() is not None:
         return
     with contextlib.suppress(psutil.NoSuchProcess):

@@ -1,7 +1,9 @@
 """Apache Kafka as a product."""
 
 import re
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -12,12 +14,9 @@ from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
 from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, POLL_RECORDS, USUAL_RECORDS, ZOOKEEPER
 from lab.systems.product import FULL_POLL, RefusalLines
 from lab.systems.system_files.product import ShippedProduct
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
-    from pathlib import Path
-
-    from lab.plan.plan import Plan
+lazy from lab.plan.plan import Plan
+lazy from lab.systems.interface.program_settings import programs_in_settings
+lazy from lab.systems.kafka.setting_names import class_archive
 
 
 class Kafka(ShippedProduct):
@@ -35,15 +34,11 @@ class Kafka(ShippedProduct):
     )
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        from lab.systems.interface.program_settings import programs_in_settings
-
         return programs_in_settings(
             plan, r"\.class\.path$|plugin\.library\.paths|kinit\.cmd|ssl\.(engine\.location|providers)"
         )
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
-        from lab.systems.kafka.setting_names import class_archive
-
         class_archive(plan.cluster.version).make(node_folders, say)
 
     def with_needs(self, plan: Plan) -> Plan:

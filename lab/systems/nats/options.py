@@ -4,6 +4,8 @@ import inspect
 import re
 from typing import Any, Final
 
+lazy from nats.aio.client import Client as Connection
+
 from checkers.text.formatting import spelling_hint
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.resolved import Resolved
@@ -43,8 +45,6 @@ OF_THE_LABS_CLIENTS: Final = (*CLIENT_CHOICES, *CLIENT_MINIMA)
 
 def checked_values(settings: Settings) -> Resolved:
     """Return the values in force. Raises ValueError for a key that cannot work."""
-    from nats.aio.client import Client as Connection  # here, since an audit needs no client library
-
     values = settings.resolved(DECLARED)
     for key in settings.given:
         if key.lower() in RESERVED.split() or not re.fullmatch(r"[\w.-]+", key):

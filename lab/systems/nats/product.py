@@ -6,6 +6,7 @@ from checkers.declarations.loss_bounds import Capacity
 from lab.plan.settings.resolved import Resolved
 from lab.systems.product import RefusalLines
 from lab.systems.system_files.product import ShippedProduct
+lazy from lab.systems.nats.promise import capacity_of
 
 
 class Nats(ShippedProduct):
@@ -22,8 +23,6 @@ class Nats(ShippedProduct):
     )
 
     def capacity(self, values: Resolved) -> Capacity:
-        from lab.systems.nats.promise import capacity_of
-
         return capacity_of(values)
 
 

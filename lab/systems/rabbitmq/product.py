@@ -9,6 +9,10 @@ from lab.plan.plan import Plan
 from lab.plan.settings.resolved import Resolved
 from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES, QUORUM
 from lab.systems.system_files.product import ShippedProduct
+lazy from lab.systems.rabbitmq.mirrors import is_mirrored
+lazy from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum
+lazy from lab.systems.rabbitmq.promise import capacity_of
+lazy from lab.systems.rabbitmq.settings import DELIVERY_LIMIT
 
 
 class RabbitMQ(ShippedProduct):
@@ -18,9 +22,6 @@ class RabbitMQ(ShippedProduct):
 
     def with_needs(self, plan: Plan) -> Plan:
         """The mode follows the settings, which may mirror a classic queue, or replace it by a quorum queue."""
-        from lab.systems.rabbitmq.mirrors import is_mirrored
-        from lab.systems.rabbitmq.policies import is_quorum
-
         plan = super().with_needs(plan)
         values = self.resolved_settings(plan)
         if plan.cluster.mode == MIRRORED and is_quorum(values):
@@ -31,8 +32,6 @@ class RabbitMQ(ShippedProduct):
 
     def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
         """A type that the tables give the queue becomes that of the mode."""
-        from lab.systems.rabbitmq.policies import QUEUE_TYPE
-
         super().move_to_mode(tables, name)
         for table, key in self.declared_settings().replaced_slots(tables, QUEUE_TYPE):
             tables[table][key] = QUEUE_TYPES.get(name, tables[table][key])
@@ -40,15 +39,11 @@ class RabbitMQ(ShippedProduct):
     def settings_for_consumers(self, plan: Plan, members: int) -> dict[str, str]:
         """A consumer that keeps requeueing a message loses it at the default limit of deliveries. The lab turns that
         off for its own reads, and it does not read a queue that has consumers."""
-        from lab.systems.rabbitmq.settings import DELIVERY_LIMIT
-
         values = self.resolved_settings(plan)
         default = values.default(DELIVERY_LIMIT)
         return {DELIVERY_LIMIT: default.text} if default and DELIVERY_LIMIT in values.deviations() else {}
 
     def capacity(self, values: Resolved) -> Capacity:
-        from lab.systems.rabbitmq.promise import capacity_of
-
         return capacity_of(values)
 
 

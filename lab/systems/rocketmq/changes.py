@@ -1,7 +1,5 @@
 """Other releases and settings for single nodes of RocketMQ, and the plan by whose promise such a run is judged."""
 
-from typing import TYPE_CHECKING
-
 from msgspec.structs import replace
 
 from lab.plan.plan import Plan
@@ -12,9 +10,7 @@ from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.setting_values import resolved
 from nemesis.levers.operator_levers import Change, Reported
-
-if TYPE_CHECKING:
-    from lab.systems.rocketmq.node_calls import RocketMQNodes
+lazy from lab.systems.rocketmq.node_calls import RocketMQNodes
 
 
 def weakest_plan(plan: Plan) -> Plan:

@@ -27,6 +27,7 @@ from lab.systems.rocketmq.setting_values import resolved, settings_of, values_of
 from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT
 from nemesis.effects import Need
 from nemesis.vocabulary import kinds_with
+lazy from lab.systems.rocketmq.migration import brokers_after_move
 
 VENDOR_ADVICE: Final = {
     "flushDiskType": "RocketMQ's manual recommends ASYNC_FLUSH for its speed, and relies on replication for safety."
@@ -237,8 +238,6 @@ def _with_second_broker(plan: Plan, to_copy: Remedy | None) -> Remedy | None:
     """Add the brokers that a group with a lone master lacks."""
     if min(plan.cluster.nodes) > 1:
         return to_copy
-    from lab.systems.rocketmq.migration import brokers_after_move
-
     brokers = brokers_after_move(plan.cluster.mode, max(plan.cluster.nodes))
     return replace(Remedy() if to_copy is None else to_copy, topology={REPLICAS: str(brokers)})
 

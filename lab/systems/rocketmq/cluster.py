@@ -42,6 +42,16 @@ from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
 from lab.systems.rocketmq.topics import RocketMQGroups, RocketMQTopicChanges, Topics
 from lab.systems.rocketmq.views import view_of
+lazy from lab.systems.rocketmq.apache.controller_mode import RocketMQWithControllers
+lazy from lab.systems.rocketmq.apache.dledger_groups import RocketMQWithDLedger
+lazy from lab.systems.rocketmq.apache.system import RocketMQSystem
+lazy from lab.systems.rocketmq.clients.consumer_group_member import PushClients
+lazy from lab.systems.rocketmq.clients.grpc.host_clients import GrpcClients
+lazy from lab.systems.rocketmq.clients.host_clients import OwnClients
+lazy from lab.systems.rocketmq.clients.java.host_clients import java_clients
+lazy from lab.systems.rocketmq.clients.pop.own_library import PopClients
+lazy from lab.systems.rocketmq.program_habits import SEND_PATTERN, habits
+lazy from lab.systems.rocketmq.proxies import prepare_proxy
 
 POLL_S: Final = 0.02
 WORDS: Final = Words("master", "slave", "epoch", position="offset", acknowledgement="SEND_OK")
@@ -52,18 +62,12 @@ def nodes_of(plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> Ro
     """Return the calls to the plan's nodes: brokerlab's own, or those of a release in the plan's mode."""
     if plan.cluster.system != ROCKETMQ:
         return PythonSystem(plan, topology, folder, hosts)
-    from lab.systems.rocketmq.apache.controller_mode import RocketMQWithControllers
-    from lab.systems.rocketmq.apache.dledger_groups import RocketMQWithDLedger
-    from lab.systems.rocketmq.apache.system import RocketMQSystem
-
     kind = {CONTROLLER: RocketMQWithControllers, DLEDGER: RocketMQWithDLedger}.get(plan.cluster.mode, RocketMQSystem)
     return kind(plan, topology, folder, hosts)
 
 
 def _habits(sent: bytes, received: bytes) -> Sequence[Habit]:
     """See `Abilities.habits`. Only a test of users' programs needs the parsers of their requests and filters."""
-    from lab.systems.rocketmq.program_habits import habits
-
     return habits(sent, received)
 
 
@@ -141,8 +145,6 @@ class RocketMQ:
         """See `System`."""
         if node not in self._topology.proxies:
             return self.nodes.prepare(node)
-        from lab.systems.rocketmq.proxies import prepare_proxy
-
         address = self._hosts.address(node)
         return prepare_proxy(self.nodes.plan_of(node), node, self._folder.node(node), address, self.nodes.name_servers)
 
@@ -197,23 +199,13 @@ class RocketMQ:
         """See `System`. Only the modules of the plan's library are imported; the workers are forked afterwards."""
         load = self._plan.load
         if load.client == GRPC:
-            from lab.systems.rocketmq.clients.grpc.host_clients import GrpcClients
-
             return ClientsFactory(partial(GrpcClients, endpoints=self._endpoints()))
         if load.client == "java":
-            from lab.systems.rocketmq.clients.java.host_clients import java_clients
-
             return java_clients(self._plan, say)
         if load.pops:
-            from lab.systems.rocketmq.clients.pop.own_library import PopClients
-
             return ClientsFactory(PopClients)
         if load.consume == "push":
-            from lab.systems.rocketmq.clients.consumer_group_member import PushClients
-
             return ClientsFactory(PushClients)
-        from lab.systems.rocketmq.clients.host_clients import OwnClients
-
         return ClientsFactory(OwnClients)
 
     def environment(self) -> dict[str, str]:
@@ -235,8 +227,6 @@ class RocketMQ:
         return self.nodes.elections(node, start_ns, starts)
 
     def _guide(self) -> ProgramGuide:
-        from lab.systems.rocketmq.program_habits import SEND_PATTERN
-
         deviations = resolved(self._plan).deviations() if self._plan.cluster.system == ROCKETMQ else {}
         return ProgramGuide(
             {"ROCKETMQ_NAME_SERVER": ";".join(self.nodes.name_servers)},

@@ -1,7 +1,7 @@
 """What the first event of a history says about RocketMQ: what its groups guarantee, and its timers. Pure."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import CONTROLLER, DLEDGER, GRPC, ROCKETMQ, Plan
@@ -11,9 +11,7 @@ from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.send_ok import flush_of, in_sync_guarantee, may_shrink, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, seconds_of, values_of
 from nodes.config.dledger import timers_for
-
-if TYPE_CHECKING:
-    from lab.systems.rocketmq.calls import SystemUnderTest
+lazy from lab.systems.rocketmq.calls import SystemUnderTest
 
 GRACE_S: Final = (
     3.0  # enough for one or two failed votes with the default timers, and for clients to find the new leader

@@ -1,13 +1,11 @@
 """Brokerlab's own nodes in DLedger mode: their property files, and how the lab reads their status. Pure."""
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from lab.plan.plan import DLEDGER, Plan
 from lab.plan.topology import MEMBER_PORT, Group
-
-if TYPE_CHECKING:  # the checks of a plan need only the settings
-    from lab.systems.rocketmq.calls import Listing, RaftView
+lazy from lab.systems.rocketmq.calls import Listing, RaftView
 
 LEADER: Final = "leader"
 ROLES: Final = {"pre-candidate": "candidate"}
@@ -48,8 +46,6 @@ def member_settings(group: Group, node: str, address: Callable[[str], str]) -> d
 def raft_view(group: Group, body: Mapping[str, Any]) -> RaftView | None:
     """Return the election state in a LAB_STATUS answer; None if the node is not a member of a group that elects its
     leader."""
-    from lab.systems.rocketmq.calls import RaftView
-
     raft = body.get("dledger")
     if not isinstance(raft, Mapping):
         return None
@@ -90,8 +86,6 @@ def raft_view(group: Group, body: Mapping[str, Any]) -> RaftView | None:
 def listings(route: Mapping[str, Any], node_at: Callable[[str], str | None]) -> dict[str, Listing]:
     """Return the brokers of a route answer (TopicRouteData) by group, with the lab's node names. Only brokerlab's own
     name servers report the term, for groups that elect their leader and have one."""
-    from lab.systems.rocketmq.calls import Listing
-
     queues = {
         str(entry.get("brokerName")): int(entry.get("writeQueueNums", 0)) for entry in route.get("queueDatas", [])
     }

@@ -27,6 +27,7 @@ from nodes.client.messages import sent_body
 from nodes.remoting.message import RecordError, decode_record
 from nodes.remoting.record_check import measure_record
 from nodes.topic_names import SYSTEM_TOPIC
+lazy from nodes.replication.dledger.records import Lane, NoOpRecord, decode_control
 
 INDEX_ENTRY: Final = struct.Struct(">qiq")
 RETRY: Final = "%RETRY%"
@@ -286,8 +287,6 @@ async def _read_index(system: RecordCalls, status: NodeStatus) -> Index | None:
 
 def _begun_terms(queue_id: int, stored: bytes, offset: int) -> list[tuple[int, str, int]]:
     """Return the term that begins with this record of a DLedger group (a no-op entry); empty for any other kind."""
-    from nodes.replication.dledger.records import Lane, NoOpRecord, decode_control
-
     if queue_id != Lane.CONTROL:
         return []
     try:

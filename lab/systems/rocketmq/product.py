@@ -1,7 +1,8 @@
 """What brokerlab's own nodes and Apache's releases have in common as products."""
 
 import math
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Collection, Iterator, Sequence
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -25,20 +26,32 @@ from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import resolved, settings_of
 from nemesis.effects import Need
-
-if TYPE_CHECKING:
-    from collections.abc import Collection, Iterator, Sequence
-
-    from checkers.declarations.claims import Claims
-    from lab.infrastructure import Hosts
-    from lab.plan.mistakes import Mistake
-    from lab.plan.settings.assignments import Origins
-    from lab.plan.settings.resolved import Resolved
-    from lab.plan.topology import Topology
-    from lab.recording.rundir import RunDir
-    from lab.systems.downloads.downloading import Needed
-    from lab.systems.interface.contract import System
-    from nemesis.catalogue import FaultSpec
+lazy from checkers.declarations.claims import Claims
+lazy from lab.infrastructure import Hosts
+lazy from lab.plan.mistakes import Mistake
+lazy from lab.plan.plan_keys import property_table
+lazy from lab.plan.settings.assignments import Origins
+lazy from lab.plan.settings.resolved import Resolved
+lazy from lab.plan.topology import Topology
+lazy from lab.recording.rundir import RunDir
+lazy from lab.systems.downloads.downloading import Needed
+lazy from lab.systems.interface.changes import later_plans
+lazy from lab.systems.interface.contract import System
+lazy from lab.systems.interface.program_settings import programs_in_settings
+lazy from lab.systems.rocketmq.changes import weakest_plan
+lazy from lab.systems.rocketmq.claims import claims_of
+lazy from lab.systems.rocketmq.clients.java.program import client_release
+lazy from lab.systems.rocketmq.cluster import RocketMQ
+lazy from lab.systems.rocketmq.description import LINK_EXPIRY, LONGEST_LINK_EXPIRY_S, link_expiry_s
+lazy from lab.systems.rocketmq.migration import move_tables
+lazy from lab.systems.rocketmq.plan_checks.checks import CHECKS, refuse_unfit_client, unmet_needs
+lazy from lab.systems.rocketmq.plan_checks.faults import refuse_fault
+lazy from lab.systems.rocketmq.plan_checks.grpc_load import grpc_client_version, with_grpc_needs
+lazy from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
+lazy from lab.systems.rocketmq.plan_checks.proxies import refuse_missing_proxy
+lazy from lab.systems.rocketmq.plan_checks.releases import FIRST_SUPPORTED_CONTROLLER
+lazy from nemesis.catalogue import FaultSpec
+lazy from nodes import compiled
 
 SPARES: Final = 2
 
@@ -53,8 +66,6 @@ class RocketMQProduct(Product):
         return (BY_ELECTION, BY_OPERATOR, BY_CONTROLLERS)
 
     def missing_mode(self, plan: Plan) -> str:
-        from lab.systems.rocketmq.plan_checks.releases import FIRST_SUPPORTED_CONTROLLER
-
         if plan.cluster.mode != CONTROLLER:
             return ""
         if plan.cluster.system != ROCKETMQ:
@@ -62,8 +73,6 @@ class RocketMQProduct(Product):
         return Mode(CONTROLLER, since=FIRST_SUPPORTED_CONTROLLER).version_refusal(plan.cluster.version)
 
     def move_to_mode(self, tables: dict[str, Any], name: str) -> None:
-        from lab.systems.rocketmq.migration import move_tables
-
         move_tables(tables, name)
 
     def default_tables(self, choices: Choices) -> dict[str, Any]:
@@ -85,14 +94,9 @@ class RocketMQProduct(Product):
         return resolved(plan, origins)
 
     def table_of_setting(self, key: str) -> str:
-        from lab.plan.plan_keys import property_table
-
         return property_table(key) or "broker"
 
     def with_needs(self, plan: Plan) -> Plan:
-        from lab.systems.rocketmq.plan_checks.grpc_load import with_grpc_needs
-        from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
-
         return with_catch_up_time(with_grpc_needs(with_message_kind_needs(plan)))
 
     def polls_per_round(self, plan: Plan) -> int:
@@ -103,16 +107,12 @@ class RocketMQProduct(Product):
         return math.ceil(len(topology_of(plan).queues) / load.consumers)
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
-        from lab.systems.rocketmq.plan_checks.checks import CHECKS
-
         for check in CHECKS.values():
             yield from check(plan)
 
     def remarks(self, plan: Plan) -> Iterator[str]:
         if plan.cluster.mode != CONTROLLER:
             return
-        from lab.systems.rocketmq.description import LINK_EXPIRY, LONGEST_LINK_EXPIRY_S, link_expiry_s
-
         if (expiry_s := link_expiry_s(settings_of(plan, master=True))) > LONGEST_LINK_EXPIRY_S:
             yield (
                 f"With this {LINK_EXPIRY} and a light load, a silent slave may stay in the in-sync set and block "
@@ -120,20 +120,12 @@ class RocketMQProduct(Product):
             )
 
     def unmet_needs(self, plan: Plan) -> dict[ClientNeed, str]:
-        from lab.systems.rocketmq.plan_checks.checks import unmet_needs
-
         return unmet_needs(plan)
 
     def refuse_fault(self, spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> None:
-        from lab.systems.rocketmq.plan_checks.faults import refuse_fault
-
         refuse_fault(spec, plan, fault_words)
 
     def with_versions(self, plan: Plan) -> Plan:
-        from lab.systems.rocketmq.plan_checks.grpc_load import grpc_client_version
-        from lab.systems.rocketmq.plan_checks.proxies import refuse_missing_proxy
-        from nodes import compiled
-
         refuse_missing_proxy(plan)
         load = plan.load
         is_compiled = compiled.are_in_use() if plan.simulated else compiled.describe_modules() == compiled.COMPILED
@@ -142,9 +134,6 @@ class RocketMQProduct(Product):
         if load.client == GRPC:
             versions["grpc-client"] = grpc_client_version()
         if load.client == "java":
-            from lab.systems.rocketmq.clients.java.program import client_release
-            from lab.systems.rocketmq.plan_checks.checks import refuse_unfit_client
-
             client = client_release(plan)
             refuse_unfit_client(plan, client)
             versions["java-client"] = client.version
@@ -152,8 +141,6 @@ class RocketMQProduct(Product):
         return replace(plan, versions=versions, load=load)
 
     def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
-        from lab.systems.downloads.downloading import Needed
-
         needed = []
         if version and self.download() is not None:
             needed.append(Needed(ROCKETMQ, version, ("server", "proxy") if plan.cluster.proxies else ("server",)))
@@ -184,18 +171,12 @@ class RocketMQProduct(Product):
         return plan.with_absent("cluster", spares=SPARES) if cluster.mode == DLEDGER else plan
 
     def foreign_programs(self, plan: Plan) -> list[str]:
-        from lab.systems.interface.changes import later_plans
-        from lab.systems.interface.program_settings import programs_in_settings
-
         versions = dict.fromkeys(stage.cluster.version for stage in (plan, *later_plans(plan, self.changed)))
         return [
             f"the brokers and name servers in the folder {name}" for name in versions if name and names_folder(name)
         ] + programs_in_settings(plan, "filterServerNums")
 
     def claims(self, plan: Plan) -> Claims:
-        from lab.systems.rocketmq.changes import weakest_plan
-        from lab.systems.rocketmq.claims import claims_of
-
         return claims_of(weakest_plan(plan))
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
@@ -203,8 +184,6 @@ class RocketMQProduct(Product):
         return aging_signs(plan)
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
-        from lab.systems.rocketmq.cluster import RocketMQ
-
         return RocketMQ(plan, topology, folder, hosts)
 
 

@@ -17,6 +17,7 @@ from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import LeverError, NodeState
 lazy from lab.systems.rocketmq.apache.lower_offsets import UnsupportedStoreError, lower_offsets
+lazy from lab.systems.rocketmq.store_copies import copy_store
 
 TERMINATE_S: Final = 5.0
 
@@ -180,8 +181,6 @@ class FailoverSteps:
 
     async def _copy_store(self, slave: str, other: str, incarnation: int) -> list[str]:
         """Give the slave's store to another broker or, if that is lost, to the spare that will replace it."""
-        from lab.systems.rocketmq.store_copies import copy_store  # it brings the built-in broker's store
-
         supervisor = self._cluster.supervisor
         if supervisor.incarnation(other) != incarnation:
             raise LeverError(f"{other} returned before it got the store of {slave}; keep it down for longer")

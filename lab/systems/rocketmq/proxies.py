@@ -12,6 +12,9 @@ from lab.plan.topology import PROXY_PORT, property_text
 from lab.systems.rocketmq.built_in.own_releases import node_command
 from lab.systems.rocketmq.node_calls import CLUSTER
 from nodes.differences import STRICT_KEY
+lazy from lab.systems.rocketmq.apache.jvm_programs import java_program
+lazy from lab.systems.rocketmq.apache.release import release_of
+lazy from lab.systems.rocketmq.apache.system import PING_S
 
 PROXY_OWN: Final = ("namesrvAddr", "grpcServerPort", "bindAddress", "rocketMQClusterName", "proxyMode")
 """Settings that the lab gives to each proxy, so a plan must not."""
@@ -38,10 +41,6 @@ def prepare_proxy(plan: Plan, node: str, folder: Path, address: str, name_server
     settings = proxy_settings(plan, name_servers)
     file = folder.resolve() / "proxy.json"
     if plan.cluster.system == ROCKETMQ:
-        from lab.systems.rocketmq.apache.jvm_programs import java_program
-        from lab.systems.rocketmq.apache.release import release_of
-        from lab.systems.rocketmq.apache.system import PING_S
-
         program = java_program(release_of(plan, "proxy"), "proxy", file.parent, ("-XX:TieredStopAtLevel=1",))
         argv = program.argv
         env = program.env

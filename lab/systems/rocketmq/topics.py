@@ -7,7 +7,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Collection, Iterable, Sequence
 from dataclasses import fields
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.infrastructure import Hosts
 from lab.plan.plan import Plan
@@ -28,9 +28,8 @@ from nodes.client.results import CommandFailed
 from nodes.client.routes import PERM_WRITE
 from nodes.remoting.codes import ResponseCode
 from nodes.topic_names import system_topics
-
-if TYPE_CHECKING:
-    from lab.systems.interface.pending import PendingMessages
+lazy from lab.systems.interface.pending import PendingMessages
+lazy from lab.systems.rocketmq.pending import pending_messages
 
 CALLS_S: Final = 30.0
 PULL: Final = 32
@@ -86,8 +85,6 @@ class Topics:
 
     async def pending(self, topic: str) -> list[PendingMessages]:
         """Return what each consumer group of a topic may still get. Raises TopicUnreadError."""
-        from lab.systems.rocketmq.pending import pending_messages
-
         broker_groups = [group.name for group in self._topology.groups]
         async with self._client(TopicUnreadError) as client:
             return await pending_messages(client, broker_groups, topic, self._delayed)

@@ -1,7 +1,7 @@
 """Makes the `Claims` of a system from what its system file says. The lab has verified none of it."""
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final, cast
+from typing import Final, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -12,9 +12,7 @@ from checkers.text.formatting import many
 from lab.plan.plan import Plan
 from lab.plan.topology import majority
 from lab.systems.system_files.api import Promise
-
-if TYPE_CHECKING:
-    from lab.systems.system_files.system_file import SystemFile
+lazy from lab.systems.system_files.system_file import SystemFile
 
 RECONNECT_S: Final = 3.0  # after an election, for clients to find the new leader
 

@@ -15,6 +15,7 @@ from lab.plan.topology import Topology, majority
 from lab.systems.system_files.api import REPLICA, Promise
 from lab.systems.system_files.claims import stall_s
 from lab.systems.system_files.system_file import SystemFile
+lazy from checkers.history.meta import Gates
 
 WINDOW_S: Final = 3.0
 
@@ -88,8 +89,6 @@ def _group(claims: Claims, promise: Promise, topology: Topology, nodes: list[str
 
 def _gates_per_partition(partitions: int) -> dict[str, int]:
     """Return the gates that count for each partition, so that all together need as many sends as a single one."""
-    from checkers.history.meta import Gates  # imported late, since it loads numpy
-
     names = ("warm_send_ok", "recovered_send_ok") if partitions > 1 else ()
     return {name: max(1, int(getattr(Gates(), name)) // partitions) for name in names}
 

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -27,9 +27,10 @@ from lab.systems.system_files.mode_plans import mode_mistakes, with_mode_default
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
 from nemesis.targets import WORDS
 from nemesis.world import Lag, Moment
-
-if TYPE_CHECKING:
-    from lab.systems.system_files.system_file import SystemFile
+lazy from lab.systems.system_files import programs
+lazy from lab.systems.system_files.calls.plan_checks import with_default_workload, workload_mistakes
+lazy from lab.systems.system_files.load_clients.client_needs import unmet_needs
+lazy from lab.systems.system_files.system_file import SystemFile, system_file_of
 
 ROCKETMQ_KEYS: Final[tuple[Place, ...]] = (
     *(
@@ -50,9 +51,6 @@ _LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
 def with_declared_roles(plan: Plan, source: Source) -> Plan:
     """Execute the plan's system file, and return the plan with the roles and secrets that it declares, so that the plan
     alone tells them. If the file cannot be executed, the plan is returned as it is: a later check says why."""
-    from lab.systems.system_files.calls.plan_checks import with_default_workload
-    from lab.systems.system_files.system_file import system_file_of
-
     try:
         file = system_file_of(replace(with_located_system(plan, source), versions={}))
     except PlanError, SetupError:
@@ -93,8 +91,6 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
 def with_possible_readers(plan: Plan) -> Plan:
     """Return the plan without readers if reading would change its queues, if consumers remove messages from them, or
     if all its clients read."""
-    from lab.systems.system_files.system_file import system_file_of
-
     file = system_file_of(plan)
     is_emptied = plan.load.consumes and file.promise(plan).consuming_removes
     if file.has_positions and not plan.load.traits.senders_read and not is_emptied:
@@ -107,11 +103,6 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
 
     Raises PlanError for a mistake in the file itself, and SetupError if its server is not on this machine.
     """
-    from lab.systems.system_files.calls.plan_checks import workload_mistakes
-    from lab.systems.system_files.load_clients.client_needs import unmet_needs
-    from lab.systems.system_files.programs import refused_faults
-    from lab.systems.system_files.system_file import system_file_of
-
     file = system_file_of(plan)
     is_known = True
     if of_workload := [*workload_mistakes(plan, file)]:
@@ -141,7 +132,7 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     file.promise(plan)
     if (workload := file.workload(plan)) is not None:
         workload.traits(file.workload_settings(plan))
-    refused = refused_faults(file, plan)
+    refused = programs.refused_faults(file, plan)
     led = (*others, plan.cluster.hosted_role)
     faults: dict[Place, str] = {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
     for number, step in enumerate(plan.fault):

@@ -1,10 +1,11 @@
 """The product of every system that a system file describes."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Final
+from types import ModuleType
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -24,24 +25,33 @@ from lab.systems.system_files.mode_plans import mode_mistakes, remove_other_mode
 from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.whole_numbers import with_plain_numbers
 from nemesis.levers.custom_levers import Removal
-
-if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
-    from types import ModuleType
-
-    from checkers.declarations.claims import Claims
-    from lab.infrastructure import Hosts
-    from lab.plan.mistakes import Mistake, Source
-    from lab.plan.settings.assignments import Origins
-    from lab.plan.settings.declared import Declarations
-    from lab.plan.topology import Topology
-    from lab.recording.rundir import RunDir
-    from lab.systems.compose.drivers.interface import Driver
-    from lab.systems.downloads.downloading import Download, Needed
-    from lab.systems.interface.contract import System
-    from lab.systems.interface.known_losses import KnownLoss
-    from lab.systems.system_files.calls.workload import FileWorkload
-    from nemesis.levers.operator_levers import Change
+lazy from checkers.declarations.claims import Claims
+lazy from lab.infrastructure import Hosts
+lazy from lab.plan.mistakes import Mistake, Source
+lazy from lab.plan.settings.assignments import Origins
+lazy from lab.plan.settings.declared import Declarations
+lazy from lab.plan.topology import Topology
+lazy from lab.recording.rundir import RunDir
+lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.downloads.downloading import Download, Needed
+lazy from lab.systems.downloads.program_files import digest_of_programs
+lazy from lab.systems.interface.contract import System
+lazy from lab.systems.interface.known_losses import KnownLoss
+lazy from lab.systems.servers import ShippedDownload
+lazy from lab.systems.system_files import programs
+lazy from lab.systems.system_files.adapter import SystemOfFile
+lazy from lab.systems.system_files.calls.workload import FileWorkload
+lazy from lab.systems.system_files.claims import claims_of, claims_of_promise
+lazy from lab.systems.system_files.load_clients.client_needs import unmet_needs
+lazy from lab.systems.system_files.plan_checks import (
+    rocketmq_only_keys,
+    system_file_mistakes,
+    with_declared_roles,
+    with_possible_readers,
+)
+lazy from lab.systems.system_files.programs import change_refusal, program_words
+lazy from lab.systems.system_files.system_file import digest_of, path_of, source_of, system_file_of
+lazy from nemesis.levers.operator_levers import Change
 
 
 class FileProduct(Product):
@@ -62,32 +72,21 @@ class FileProduct(Product):
         return self.system_file(plan).resolved(plan, origins)
 
     def with_roles(self, plan: Plan, source: Source) -> Plan:
-        from lab.systems.system_files.plan_checks import with_declared_roles
-
         return with_declared_roles(plan, source)
 
     def knows_nodes(self, plan: Plan) -> bool:
         return DIGEST_KEY in plan.versions  # only the file knows the names of its roles
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
-        from lab.systems.system_files.plan_checks import rocketmq_only_keys
-
         return rocketmq_only_keys(plan)
 
     def unmet_needs(self, plan: Plan) -> dict[ClientNeed, str]:
-        from lab.systems.system_files.load_clients.client_needs import unmet_needs
-        from lab.systems.system_files.system_file import system_file_of
-
         return unmet_needs(system_file_of(plan), plan)
 
     def installed_review(self, plan: Plan) -> Review:
-        from lab.systems.system_files.plan_checks import system_file_mistakes
-
         return Review([*system_file_mistakes(plan)])
 
     def with_versions(self, plan: Plan) -> Plan:
-        from lab.systems.system_files.system_file import digest_of, path_of, source_of
-
         return replace(plan, versions={DIGEST_KEY: digest_of(source_of(path_of(plan)))} | self.build_checksums(plan))
 
     def polls_per_round(self, plan: Plan) -> int:
@@ -95,8 +94,6 @@ class FileProduct(Product):
         return 0
 
     def with_possible_load(self, plan: Plan) -> Plan:
-        from lab.systems.system_files.plan_checks import with_possible_readers
-
         if (workload := self.workload(plan)) is not None:
             return replace(plan, load=replace(plan.load, readers=0, topic=workload.topic or plan.load.topic))
         return _with_possible_routes(self.system_file(plan), with_possible_readers(plan))
@@ -109,40 +106,24 @@ class FileProduct(Product):
         return None if plan.load.sends_messages else self.system_file(plan).workload(plan)
 
     def change_refusal(self, plan: Plan, change: Change) -> str:
-        from lab.systems.system_files.programs import change_refusal
-
         mode = self.mode(plan)
         lacks_mode = mode.version_refusal(change.version) if mode else ""
         return lacks_mode or change_refusal(self.system_file(plan), plan, change)
 
     def system_file(self, plan: Plan) -> SystemFile:
-        from lab.systems.system_files.system_file import system_file_of
-
         return system_file_of(plan)
 
     def programs_digest(self, plan: Plan) -> str:
-        from lab.systems.downloads.program_files import digest_of_programs
-        from lab.systems.system_files.programs import program_words
-
         return digest_of_programs(program_words(self.system_file(plan), plan))
 
     def can_shift_clocks(self, plan: Plan) -> bool:
-        from lab.systems.system_files.programs import refused_faults
-        from lab.systems.system_files.system_file import system_file_of
-
-        return "clock" not in refused_faults(system_file_of(plan), plan)
+        return "clock" not in programs.refused_faults(system_file_of(plan), plan)
 
     def claims(self, plan: Plan) -> Claims:
-        from lab.systems.system_files.claims import claims_of
-        from lab.systems.system_files.programs import refused_faults
-        from lab.systems.system_files.system_file import system_file_of
-
         file = system_file_of(plan)
-        return claims_of(file, plan, refused_faults(file, plan))
+        return claims_of(file, plan, programs.refused_faults(file, plan))
 
     def claims_without_server(self, plan: Plan, values: Resolved) -> Claims:
-        from lab.systems.system_files.claims import claims_of
-
         return claims_of(self.system_file(plan), plan, {})
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
@@ -150,8 +131,6 @@ class FileProduct(Product):
         return aging_signs(self.system_file(plan), plan)
 
     def system(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> System:
-        from lab.systems.system_files.adapter import SystemOfFile
-
         return SystemOfFile(plan, topology, folder, hosts)
 
 
@@ -164,13 +143,9 @@ class ShippedProduct(FileProduct):
         self._name = name
 
     def download(self) -> Download:
-        from lab.systems.servers import ShippedDownload
-
         return ShippedDownload(self._name)
 
     def needed_downloads(self, plan: Plan, version: str) -> list[Needed]:
-        from lab.systems.downloads.downloading import Needed
-
         return [Needed(self._name, version)]
 
     def modes(self) -> Sequence[Mode]:
@@ -204,8 +179,6 @@ class ShippedProduct(FileProduct):
 
     def claims_without_server(self, plan: Plan, values: Resolved) -> Claims:
         """With a module ``promise`` the system file is not executed, so no client library is needed."""
-        from lab.systems.system_files.claims import claims_of_promise
-
         if (module := _shipped_module(self._name, "promise")) is None:
             return super().claims_without_server(plan, values)
         promise = module.stated_promise(values)

@@ -23,6 +23,7 @@ from lab.systems.system_files.whole_numbers import with_plain_numbers
 from nemesis.effects import Effect, Need
 from nemesis.levers.operator_levers import Change
 from nemesis.vocabulary import kinds_with
+lazy from lab.hosts.clocks.host_clocks import is_go_program, static_program
 
 PING_S: Final = 2.0
 NEEDED_METHODS: Final = {
@@ -135,8 +136,6 @@ def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
     For that the file writes the configuration of a node into a temporary folder, so this also raises the errors of
     `program_of` before anything is started.
     """
-    from lab.hosts.clocks.host_clocks import is_go_program, static_program
-
     refused = {
         kind: f"{file.name} has no method {missing[0]}()"
         for need, methods in NEEDED_METHODS.items()

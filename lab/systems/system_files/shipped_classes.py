@@ -6,6 +6,8 @@ from typing import Any
 from lab.errors import PlanError, SetupError
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import SHIPPED_SYSTEMS
+lazy from lab.systems import servers
+lazy from lab.systems.servers import missing_text
 
 
 def check_shipped(name: str) -> None:
@@ -17,10 +19,8 @@ def check_shipped(name: str) -> None:
 def shipped_system(name: str) -> Any:
     """Return the class ``System`` of a shipped system such as "kafka". A subclass may rely on the members that the
     manual describes for system files. Raises PlanError for an unknown name, and SetupError without its library."""
-    from lab.systems.servers import has_client_library, missing_text
-
     check_shipped(name)
-    if not has_client_library(name):
+    if not servers.has_client_library(name):
         raise SetupError(missing_text(name, ""))
     return import_module(f"lab.systems.{name}.system").System
 

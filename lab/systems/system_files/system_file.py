@@ -48,6 +48,7 @@ from lab.systems.system_files.source_files import executed_module
 from lab.systems.system_files.source_files import source_of as source_of
 from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
 from nemesis.effects import Need
+lazy from lab.systems.servers import missing_text
 
 SHIPPED: Final = Path(__file__).parents[1]
 loaded: Final[dict[tuple[Path, str], SystemFile]] = {}
@@ -83,8 +84,6 @@ def system_file_of(plan: Plan) -> SystemFile:
         return loaded[key].in_mode(plan.cluster.mode).with_topic_of(plan)
     except PlanError as error:
         if plan.cluster.system in SHIPPED_SYSTEMS and isinstance(error.__cause__, ImportError):
-            from lab.systems.servers import missing_text
-
             raise SetupError(missing_text(plan.cluster.system, plan.cluster.version)) from None
         raise
 

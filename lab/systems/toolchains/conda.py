@@ -8,6 +8,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+lazy import yaml
+
 from lab.errors import SetupError
 from lab.systems.downloads.client_libraries import install_library
 from lab.systems.downloads.downloading import ToolFailed, cache_root, fill_cache, run_tool, tool_output
@@ -73,8 +75,6 @@ def _rattler_output(arguments: Sequence[str], title: str, scratch: Path) -> str:
 
 def conda_settings() -> dict[str, Any]:
     """Return what the machine's files for conda say; py-rattler does not read them. Raises SetupError."""
-    import yaml
-
     settings: dict[str, Any] = {}
     for name in filter(os.path.isfile, map(os.path.expanduser, (*CONDA_FILES, os.environ.get("CONDARC", "")))):
         try:

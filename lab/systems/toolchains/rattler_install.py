@@ -11,6 +11,9 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+lazy import rattler
+lazy from rattler.install import InstallerReporter
+
 MEGABYTE = 1_000_000
 
 
@@ -21,9 +24,6 @@ def say(line: str) -> None:
 
 async def install(prefix: str, packages: Sequence[str], cache: Path) -> None:
     """Install the packages with their dependencies, and print the progress."""
-    import rattler
-    from rattler.install import InstallerReporter
-
     say(f"looking for {' '.join(packages)}")
     client = rattler.Client.default_client()
     gateway = rattler.Gateway(cache_dir=cache / "index", client=client)
@@ -49,8 +49,6 @@ async def install(prefix: str, packages: Sequence[str], cache: Path) -> None:
 
 async def print_versions(package: str, cache: Path) -> None:
     """Print the versions of a package that can be installed on this platform."""
-    import rattler
-
     gateway = rattler.Gateway(cache_dir=cache / "index", client=rattler.Client.default_client())
     platforms = [rattler.Platform.current(), "noarch"]
     for records in await gateway.query([os.environ["CHANNEL"]], platforms, [package], recursive=False):

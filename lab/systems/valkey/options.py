@@ -5,6 +5,8 @@ import inspect
 import json
 from typing import Any, Final
 
+lazy import redis
+
 from checkers.text.formatting import spelling_hint
 from lab.plan.settings.assignments import Assignment
 from lab.plan.settings.declared import Scope
@@ -77,8 +79,6 @@ def _check(assignment: Assignment) -> None:
     if name in DECLARED:
         return
     if table == "client":
-        import redis  # here, since an audit needs no client library
-
         known = (*OF_THE_LABS_CLIENTS, *inspect.signature(redis.Redis.__init__).parameters)
         if own_name not in known:
             raise ValueError(f"{key}: redis.Redis has no such argument{spelling_hint(own_name, known)}")

@@ -6,7 +6,6 @@ import os
 import subprocess
 import sys
 import time
-from types import SimpleNamespace
 
 import pytest
 
@@ -80,7 +79,7 @@ def test_the_proxy_of_a_strict_broker_is_strict(monkeypatch):
     async def run(config, *_):
         configs.append(config)
 
-    monkeypatch.setitem(sys.modules, "nodes.proxy.service", SimpleNamespace(run=run))  # without the gRPC library
+    monkeypatch.setitem(serve_beside_broker.__globals__, "run", run)  # without importing the gRPC library
     for strict in (True, False):
         broker = BrokerConfig(namesrv_addr=("127.0.0.1:9876",), strict_compatibility=strict)
         asyncio.run(serve_beside_broker(None, broker, EventLog("broker"), asyncio.Event()))

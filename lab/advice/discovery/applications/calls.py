@@ -4,15 +4,14 @@ import functools
 import re
 from collections.abc import Collection, Iterator, Sequence
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
+
+lazy from ast_grep_py import SgNode, SgRoot
 
 from lab.advice.config_parsing.libraries import SourceRule
 from lab.advice.config_parsing.source_queries import GO, JAVA, JAVASCRIPT, PYTHON, TYPESCRIPT
 from lab.advice.discovery.applications.source_files import SourceFile
 from lab.plan.settings.formats.text_files import Place
-
-if TYPE_CHECKING:
-    from ast_grep_py import SgNode
 
 PARSED_MAX: Final = 2_000_000
 """So many characters are parsed for one source. Only files count that have the cue of a rule."""
@@ -69,8 +68,6 @@ class CallFinder:
 
         The limit keeps the audit of a large repository quick.
         """
-        from ast_grep_py import SgRoot
-
         if self._characters_left <= 0:
             self.beyond_limit.add(file)
             return None

@@ -12,6 +12,8 @@ from lab.systems.compose.services import RunningService, Service
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
 from lab.systems.kafka.compose.passwords import logins
 from lab.systems.kafka.settings import DECLARED
+lazy from lab.systems.kafka.compose.survey import survey
+lazy from lab.systems.kafka.compose.system import KafkaInContainers
 
 OWN_VARIABLE: Final = re.compile(r"(KAFKA_(?:CFG_)?)(?:\w*LISTENERS|NODE_ID|BROKER_ID|PROCESS_ROLES|ZOOKEEPER_CONNECT)")
 
@@ -32,14 +34,10 @@ class KafkaDriver(Driver):
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
         """See `Driver`."""
-        from lab.systems.kafka.compose.survey import survey
-
         return survey(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""
-        from lab.systems.kafka.compose.system import KafkaInContainers
-
         return KafkaInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:

@@ -19,6 +19,7 @@ from lab.systems.nats.compose.configuration import configuration as parsed_confi
 from lab.systems.nats.compose.configuration import jetstream_block, logins, option, sync_interval
 from lab.systems.nats.settings import DECLARED, JETSTREAM_SETTINGS, REPLICAS_MAX
 from lab.systems.nats.units import duration_text
+lazy from lab.systems.nats.compose.system import NatsInContainers
 
 PROGRAM: Final = r"nats-server|gnatsd"
 SYNC: Final = "sync_interval"
@@ -76,8 +77,6 @@ class NatsDriver(Driver):
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""
-        from lab.systems.nats.compose.system import NatsInContainers
-
         return NatsInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:

@@ -8,6 +8,8 @@ from lab.systems.compose.drivers.interface import Driver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq.compose.definitions import cookies, port_mapper, written_accounts
+lazy from lab.systems.rabbitmq.compose.survey import survey_of
+lazy from lab.systems.rabbitmq.compose.system import System
 
 
 class RabbitMQDriver(Driver):
@@ -24,14 +26,10 @@ class RabbitMQDriver(Driver):
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
         """See `Driver`."""
-        from lab.systems.rabbitmq.compose.survey import survey_of
-
         return survey_of(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""
-        from lab.systems.rabbitmq.compose.system import System
-
         return System(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:

@@ -3,7 +3,7 @@
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -28,10 +28,12 @@ from lab.systems.rocketmq.plan_checks.faults import may_add_queues
 from lab.systems.rocketmq.producer_settings import can_choose_queues
 from lab.systems.rocketmq.product import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR, RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
-
-if TYPE_CHECKING:
-    from lab.systems.compose.drivers.interface import Driver
-    from nemesis.levers.operator_levers import Change
+lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.downloads.class_archives import ClassArchive
+lazy from lab.systems.rocketmq.apache import property_keys
+lazy from lab.systems.rocketmq.compose import DRIVER
+lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
+lazy from nemesis.levers.operator_levers import Change
 
 WHEEL: Final = IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true")
 METRICS_WAIT: Final = IdleFeature(
@@ -63,8 +65,6 @@ class ApacheRocketMQ(RocketMQProduct):
         return ReleaseDownload()
 
     def driver(self) -> Driver:
-        from lab.systems.rocketmq.compose import DRIVER
-
         return DRIVER
 
     def known_losses(self) -> Sequence[KnownLoss]:
@@ -87,8 +87,6 @@ class ApacheRocketMQ(RocketMQProduct):
         return super().mistakes(self._with_release(plan))
 
     def installed_review(self, plan: Plan) -> Review:
-        from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
-
         return Review(*setting_mistakes(self._with_release(plan)))
 
     def has_costly_polls(self, plan: Plan) -> bool:
@@ -127,8 +125,6 @@ class ApacheRocketMQ(RocketMQProduct):
         return super().for_programs(with_routing_kept(plan))
 
     def prepare_next_start(self, plan: Plan, node_folders: Sequence[Path], say: Callable[[str], None]) -> None:
-        from lab.systems.downloads.class_archives import ClassArchive
-
         release = release_of(plan)
         ClassArchive(release.java, release.lib).make(node_folders, say)
 
@@ -152,10 +148,8 @@ class ApacheRocketMQ(RocketMQProduct):
 
 def _has_setting(plan: Plan, key: str) -> bool | None:
     """Return whether the brokers of a plan's release have a setting; None if the release is missing."""
-    from lab.systems.rocketmq.apache.property_keys import keys_of
-
     try:
-        return key in keys_of(release_of(plan), "broker")
+        return key in property_keys.keys_of(release_of(plan), "broker")
     except PlanError, SetupError:
         return None
 

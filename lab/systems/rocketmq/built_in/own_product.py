@@ -17,6 +17,9 @@ from lab.systems.rocketmq.product import RocketMQProduct
 from lab.version import VERSION
 from nemesis.effects import Effect
 from nemesis.levers.operator_levers import Change
+lazy from lab.systems.interface.changes import changes_of
+lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
+lazy from nodes import proxy
 lazy from nodes.differences import STRICT_KEY
 
 _NAME_FOLDER: Final = "to run an earlier release, give the folder of its checkout as the version"
@@ -35,8 +38,6 @@ class OwnNodes(RocketMQProduct):
         return running_version(plan.cluster.version)  # the plan's table [versions] has that of the interpreter
 
     def remarks(self, plan: Plan) -> Iterator[str]:
-        from lab.systems.interface.changes import changes_of
-
         yield from super().remarks(plan)
         if plan.simulated and plan.cluster.returns == COPIED and has_effect(plan, Effect.PROMOTES):
             yield "In a simulation, a former master fetches the log from its successor instead of getting its files."
@@ -68,8 +69,6 @@ class OwnNodes(RocketMQProduct):
         yield from super().mistakes(plan)
 
     def settings_review(self, plan: Plan) -> Review:
-        from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
-
         return Review(*setting_mistakes(plan))
 
     def for_programs(self, plan: Plan) -> Plan:
@@ -80,13 +79,9 @@ class OwnNodes(RocketMQProduct):
         return super().for_programs(plan)
 
     def default_proxies(self) -> int:
-        from nodes import proxy
-
         return int(proxy.is_installed())
 
     def proxy_advice(self) -> str:
-        from nodes import proxy
-
         return super().proxy_advice() if proxy.is_installed() else proxy.INSTALL_ADVICE
 
 

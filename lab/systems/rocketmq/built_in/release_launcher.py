@@ -8,14 +8,14 @@ import runpy
 import sys
 from pathlib import Path
 
+lazy import nodes
+
 
 def main() -> None:
     """Run the package ``nodes`` of the folder, with the further arguments as its own."""
     folder, file = sys.argv[1:3]
     del sys.argv[1:3]
     sys.path.insert(0, folder)
-    import nodes
-
     Path(file).write_text(str(Path(nodes.__file__).parents[1]), encoding="utf-8")
     runpy.run_module("nodes", run_name="__main__", alter_sys=True)
 

@@ -2,7 +2,7 @@
 
 import math
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.load.workloads.client_process import WorkerContext
 from lab.load.workloads.flaws import TIMER_EXCESS_S, ClientFlaw
@@ -13,9 +13,7 @@ from lab.systems.rocketmq.setting_values import values_of
 from nodes.client.config import ClientConfig, LatencyProfile
 from nodes.config.broker import DELAY_LEVELS_MS
 from nodes.config.values import delay_levels
-
-if TYPE_CHECKING:
-    from nodes.client.consumer_config import PushConfig
+lazy from nodes.client.consumer_config import FIRST_RETRY_LEVEL, PushConfig, StartFrom
 
 POISON_RETRIES: Final = 1
 """With load.poison_share, a message becomes a dead letter after so many retries. RocketMQ's 16 take hours."""
@@ -69,8 +67,6 @@ def producer_config(plan: Plan, common: ClientConfig) -> ClientConfig:
 
 def push_config(plan: Plan) -> PushConfig:
     """Return the settings of a push consumer."""
-    from nodes.client.consumer_config import PushConfig, StartFrom
-
     return PushConfig(
         start_from=StartFrom.FIRST_OFFSET,
         persist_interval_s=plan.load.commit_every.s,
@@ -107,8 +103,6 @@ def levels_by_delay_s(plan: Plan) -> dict[int, int]:
 
 def retry_delays_s(plan: Plan) -> list[int]:
     """Return how long a rejected message waits for its first retry, its second, and so on. The last delay repeats."""
-    from nodes.client.consumer_config import FIRST_RETRY_LEVEL
-
     delays_s = _level_delays_s(plan)
     return delays_s[FIRST_RETRY_LEVEL - 1 :] or delays_s[-1:]
 

@@ -6,7 +6,6 @@ everything below the given offsets is handled and committed (rule D9).
 """
 
 import asyncio
-from typing import TYPE_CHECKING
 
 from lab.load.workloads.client_process import Batch, Entries
 from lab.load.workloads.flaws import ClientFlaw
@@ -18,9 +17,7 @@ from lab.plan.topology import Queue
 from lab.systems.rocketmq.clients.process import RocketMQProcess, message_queue
 from nodes.client.offset_calls import OffsetCalls
 from nodes.client.pull_consumer import PullConsumer
-
-if TYPE_CHECKING:
-    from lab.systems.rocketmq.clients.library import Reader
+lazy from lab.systems.rocketmq.clients.library import Reader
 
 FAILURE_PAUSE_S = 0.1  # after a refused connection, which fails at once
 

@@ -2,7 +2,7 @@
 
 import math
 from dataclasses import fields
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from checkers.declarations.client_departures import ClientDeparture, departures_among
 from checkers.text.passwords import masked_tables
@@ -12,9 +12,7 @@ from lab.systems.rocketmq.clients.configs import client_config, producer_config,
 from lab.systems.rocketmq.producer_settings import DEFAULT_RETRIES, java_client_version
 from lab.systems.rocketmq.setting_values import resolved
 from nodes.client.config import ClientConfig
-
-if TYPE_CHECKING:
-    from nodes.client.consumer_config import PushConfig
+lazy from nodes.client.consumer_config import PushConfig
 
 Options = dict[str, tuple[object, object]]
 """The value and the default of each option."""
@@ -55,8 +53,6 @@ def _own_options(plan: Plan) -> Options:
             options |= {f"producer.{name}": of_producers[name], f"consumer.{name}": of_consumers}
     if not plan.load.pushes:
         return options
-    from nodes.client.consumer_config import PushConfig
-
     return options | options_of(push_config(plan), PushConfig())
 
 

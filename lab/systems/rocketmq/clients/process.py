@@ -8,7 +8,7 @@ import contextlib
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import Any, ClassVar, Final
 
 from lab.load.workloads.client_process import RESUME_AFTER, Batch, ClientProcess, Entries, Sentinel, WorkerContext
 from lab.load.workloads.outcomes import Completion, broken
@@ -43,9 +43,7 @@ from nodes.remoting.command import Command, request
 from nodes.remoting.message import DELAY, decode_record, parse_offset_message_id
 from nodes.remoting.timers import TIMER_DELIVER_MS
 from nodes.remoting.transactions import HalfMessage, Resolution, half_properties
-
-if TYPE_CHECKING:
-    from lab.systems.rocketmq.clients.library import Reader, Sender
+lazy from lab.systems.rocketmq.clients.library import Reader, Sender
 
 PRODUCER_GROUP: Final = "writers"
 DRAIN_GROUP: Final = "drain"  # brokers require a group name in every pull; this group never commits

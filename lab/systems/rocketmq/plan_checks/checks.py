@@ -6,7 +6,7 @@ Checks the sizes and the replication of RocketMQ's broker groups, and that name 
 import zipfile
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.errors import PlanError
 from lab.plan.mistakes import MODE, SYSTEM, Mistake
@@ -34,9 +34,8 @@ from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
 from lab.systems.rocketmq.producer_settings import java_client_version, producer_mistakes, system_properties
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies, replica_count
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, values_of
-
-if TYPE_CHECKING:
-    from lab.systems.toolchains.java_releases import Release
+lazy from lab.systems.rocketmq.clients.configs import levels_by_delay_s, requested_delay_s
+lazy from lab.systems.toolchains.java_releases import Release
 
 
 def _unknown_mode(plan: Plan) -> Iterator[Mistake]:
@@ -214,8 +213,6 @@ def _why_no_delay_level(plan: Plan) -> str:
     """Return a reason if the workload delays messages by a time that is none of the brokers' fixed delay levels."""
     if not plan.load.traits.is_delayed:
         return ""
-    from lab.systems.rocketmq.clients.configs import levels_by_delay_s, requested_delay_s  # late: it loads the client
-
     workload = plan.load.declared
     delay_s = requested_delay_s(plan, workload.longest_delay_s)
     if delay_s not in levels_by_delay_s(plan):

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from typing import Final
+lazy from importlib.metadata import PackageNotFoundError, version
 
 from msgspec.structs import replace
 
@@ -15,6 +16,7 @@ from lab.plan.plan import (
     Plan,
 )
 from lab.plan.workload_catalogue import ClientNeed
+lazy from nodes.proxy import INSTALL_ADVICE
 
 CLIENT: Final = ("load", "client")
 TOPIC_TYPES: Final = {
@@ -91,10 +93,6 @@ def with_grpc_needs(plan: Plan) -> Plan:
 
 def grpc_client_version() -> str:
     """Return the version of the official Python client. Raises SetupError if it is not installed."""
-    from importlib.metadata import PackageNotFoundError, version
-
-    from nodes.proxy import INSTALL_ADVICE
-
     try:
         return version("rocketmq-python-client")
     except PackageNotFoundError:

@@ -15,6 +15,7 @@ from lab.plan.topology import property_text, topology_of
 from lab.systems.rocketmq.dledger import elects, member_settings
 from lab.systems.rocketmq.setting_values import name_server_settings, settings_of
 from nodes.config import ConfigError, load_broker, load_namesrv, write_properties
+lazy from lab.systems.rocketmq.plan_checks.releases import check_rocketmq
 
 # Set by the lab for each node: its addresses, its name, its name servers and its folders.
 BROKER_OWN: Final = (
@@ -32,8 +33,6 @@ def check_settings(plan: Plan) -> list[str]:
     message, for settings that a node would refuse."""
     _refuse_own(plan)
     if plan.cluster.system == "rocketmq":
-        from lab.systems.rocketmq.plan_checks.releases import check_rocketmq
-
         return check_rocketmq(plan)
     _refuse_keys(plan)
     without_effect: list[str] = []

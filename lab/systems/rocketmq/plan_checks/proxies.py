@@ -9,6 +9,12 @@ from lab.plan.plan import MESSAGE_TYPES, ROCKETMQ, Plan
 from lab.plan.synonyms import nearest
 from nemesis.catalogue import without_pattern
 from nodes.topic_names import group_name_problem, topic_name_problem
+lazy from lab.systems.rocketmq.apache.property_keys import translated
+lazy from lab.systems.rocketmq.apache.release import release_of
+lazy from lab.systems.rocketmq.proxies import PROXY_OWN, proxy_settings
+lazy from nodes import proxy
+lazy from nodes.config import ConfigError
+lazy from nodes.proxy.config import load_proxy
 
 PROXIES = ("cluster", "proxies")
 PROXY_TARGET = re.compile(r"\bprox(y|ies)\b(?!-)")
@@ -56,27 +62,18 @@ def refuse_missing_proxy(plan: Plan) -> None:
     if not plan.cluster.proxies:
         return
     if plan.cluster.system == ROCKETMQ:
-        from lab.systems.rocketmq.apache.release import release_of
-
         release_of(plan, "proxy")
         return
-    from nodes import proxy
-
     if not proxy.is_installed():
         raise SetupError(f"cluster.proxies = {plan.cluster.proxies}: {proxy.INSTALL_ADVICE}")
 
 
 def _setting_problem(plan: Plan, key: str) -> str:
     """Return why the plan's proxies would refuse or ignore one setting; empty if they take it."""
-    from lab.systems.rocketmq.proxies import PROXY_OWN, proxy_settings
-
     if key in PROXY_OWN:
         return f"{key}: the lab gives each proxy its own; leave it out"
     settings = proxy_settings(plan, ["127.0.0.1:9876"])
     if plan.cluster.system == ROCKETMQ:
-        from lab.systems.rocketmq.apache.property_keys import translated
-        from lab.systems.rocketmq.apache.release import release_of
-
         try:
             translated(release_of(plan, "proxy"), "proxy", {key: settings.get(key, "")})
         except PlanError as error:
@@ -84,9 +81,6 @@ def _setting_problem(plan: Plan, key: str) -> str:
         except SetupError:  # no run starts without the release, and `refuse_missing_proxy` says so
             pass
         return ""
-    from nodes.config import ConfigError
-    from nodes.proxy.config import load_proxy
-
     try:
         load_proxy(None, settings)
     except ConfigError as error:

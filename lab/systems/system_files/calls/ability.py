@@ -6,7 +6,7 @@ from collections import Counter, deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lab.errors import LabBugError
 from lab.load.workloads.api import Operation, Outcome, Pause
@@ -26,9 +26,7 @@ from lab.systems.system_files.calls.process import CallProcess
 from lab.systems.system_files.calls.workload import FileWorkload
 from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import SystemFile
-
-if TYPE_CHECKING:
-    from lab.systems.system_files.calls.kept_keys import KeyKeeper
+lazy from lab.systems.system_files.calls.kept_keys import KeyKeeper
 
 
 class FileCalls:
@@ -171,8 +169,6 @@ class CallClients(Clients):
 
     def _new_keeper(self, thread: Thread) -> KeyKeeper:
         """Return the keeper of keys, which makes its calls in this thread."""
-        from lab.systems.system_files.calls.kept_keys import KeyKeeper  # runs with messages do not need its imports
-
         process = self._processes[thread]
 
         def start(key: str) -> Operations:

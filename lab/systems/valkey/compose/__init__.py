@@ -11,6 +11,8 @@ from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.valkey.compose.passwords import logins
 from lab.systems.valkey.settings import DECLARED, is_of_sentinel
+lazy from lab.systems.valkey.compose.survey import survey
+lazy from lab.systems.valkey.compose.system import ValkeyInContainers
 
 
 class ValkeyDriver(Driver):
@@ -27,14 +29,10 @@ class ValkeyDriver(Driver):
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
         """See `Driver`."""
-        from lab.systems.valkey.compose.survey import survey
-
         return survey(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `Driver`."""
-        from lab.systems.valkey.compose.system import ValkeyInContainers
-
         return ValkeyInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:

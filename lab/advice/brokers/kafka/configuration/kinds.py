@@ -14,6 +14,7 @@ from lab.plan.settings.formats.properties import java_properties
 from lab.plan.settings.formats.text_files import TextFile
 from lab.systems.kafka.settings import UNCLEAN_INTERVAL
 from lab.systems.servers import has_client_library
+lazy from lab.systems.kafka.setting_names import documented_names
 
 SERVER_KEYS: Final = re.compile(
     r"process\.roles|(node|broker)\.id|log\.(dirs?|retention\..*|flush\..*)|zookeeper\.connect|controller\.quorum\..*"
@@ -100,8 +101,6 @@ def known_by(version: str, kind: str) -> Callable[[str], bool]:
     def names() -> frozenset[str]:
         if not has_client_library("kafka"):
             return frozenset()
-        from lab.systems.kafka.setting_names import documented_names
-
         try:
             return frozenset([*documented_names(version, kind), *([UNCLEAN_INTERVAL] if kind == "broker" else ())])
         except SetupError, OSError:
