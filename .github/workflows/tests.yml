@@ -33,7 +33,6 @@ jobs:
           - { machine: ubuntu-24.04-arm, python: "3.15", part: quick }
     env:
       PART: ${{ matrix.part }}
-      CC: gcc-14 # the default of this Ubuntu lacks C23
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
@@ -48,6 +47,10 @@ jobs:
           go-version: stable
           cache: false
       - uses: mamba-org/setup-micromamba@v3
+      - name: Install GCC 16, which this Ubuntu lacks
+        run: |
+          micromamba create --yes --quiet --prefix /var/tmp/gcc --channel conda-forge gcc=16
+          echo CC=/var/tmp/gcc/bin/gcc >> "$GITHUB_ENV"
       - name: Cache the libraries and servers
         uses: actions/cache@v5
         with:
