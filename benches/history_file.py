@@ -1,10 +1,10 @@
 """Writes generated columns as compressed JSON lines, in the format in which a test harness records a history."""
 
+from compression import zstd
 from pathlib import Path
 from typing import Final
 
 import numpy as np
-import zstandard
 
 from checkers.linearizability.operations import NEVER, NULL, Code, Operations
 
@@ -53,7 +53,7 @@ def write_history(ops: Operations, model: str, path: Path) -> int:
     process = [0] * len(ops)
     fresh = 0
     lines: list[str] = []
-    with path.open("wb") as file, zstandard.ZstdCompressor(level=3).stream_writer(file) as packed:
+    with zstd.open(path, "wb") as packed:
         for index, event in enumerate(events.tolist()):
             row, kind, value = (event, "invoke", invoked) if event < n else (event - n, "ok", completed)
             if event < n:

@@ -8,7 +8,7 @@ from compile import are_needed, lacking
 from setuptools import build_meta
 from setuptools.build_meta import *  # noqa: F403
 
-COMPILING = ("mypy", "msgspec", "zstandard")
+COMPILING = ("mypy", "msgspec")
 """The compiler of the nodes, and the packages whose types it has to know."""
 
 

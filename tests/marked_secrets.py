@@ -1,8 +1,7 @@
 """A marked secret, a setting of each broker that takes it, and the search for it in all that is made to be read."""
 
+from compression import zstd
 from pathlib import Path
-
-import zstandard
 
 MARK = "Tulip"
 SECRET = f"{MARK}-4711"
@@ -31,7 +30,7 @@ def marked_files(folder: Path) -> dict[str, list[str]]:
     found = {}
     for path in folder.rglob("*"):
         if path.is_file() and path.suffix != ".toml" and "nodes" not in path.relative_to(folder).parts:
-            with (zstandard.open if path.suffix == ".zst" else open)(path, "rb") as file:
+            with (zstd.open if path.suffix == ".zst" else open)(path, "rb") as file:
                 if lines := marked_lines(file.read().decode(errors="replace")):
                     found[path.name] = lines
     return found

@@ -2,10 +2,10 @@
 
 import hashlib
 from collections.abc import Mapping
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
-import zstandard
 from msgspec.structs import replace
 
 from lab.plan.plan import Plan
@@ -31,5 +31,5 @@ def simulate(plan: Plan | Mapping[str, Any], out: Path) -> RunResult:
 
 def history_digest(folder: Path) -> str:
     """Return a digest of a run's history without its first event, which has the date and the command line."""
-    with zstandard.open(folder / "history.jsonl.zst", "rb") as history:
+    with zstd.open(folder / "history.jsonl.zst", "rb") as history:
         return hashlib.sha256(history.read().partition(b"\n")[2]).hexdigest()[:16]

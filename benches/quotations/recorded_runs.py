@@ -6,11 +6,11 @@ import tarfile
 import tomllib
 from collections import Counter
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 from typing import Final, Literal
 
 import msgspec
-import zstandard
 
 from checkers.node_logs.kinds import kind_of_line
 from checkers.node_logs.reading import log_files
@@ -41,7 +41,7 @@ class RecordedRun(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
                 assert file is not None
                 path = folder / member.name
                 path.parent.mkdir(parents=True, exist_ok=True)
-                path.write_bytes(zstandard.compress(file.read()) if member.name == _HISTORY else file.read())
+                path.write_bytes(zstd.compress(file.read()) if member.name == _HISTORY else file.read())
         return folder
 
 
@@ -70,7 +70,7 @@ def _contents(run: Path) -> Iterator[tuple[Path, bytes]]:
         return re.sub(rb"/[\w/.-]+/\.venv/", b"/venv/", content)
 
     yield run / "plan.toml", portable((run / "plan.toml").read_bytes())
-    with zstandard.open(run / _HISTORY) as history:
+    with zstd.open(run / _HISTORY) as history:
         yield run / _HISTORY, portable(history.read())
     for path in sorted(run.glob("replicas/*")):
         yield path, path.read_bytes()

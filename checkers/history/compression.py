@@ -6,10 +6,9 @@ that would decompress to more than the memory cannot fill it.
 
 import zlib
 from collections.abc import Iterator
+from compression import zstd
 from itertools import chain
 from typing import Any, BinaryIO, Final
-
-import zstandard
 
 from checkers.text.decoding import decoded_pieces
 
@@ -116,12 +115,8 @@ def _joined(decompressed_pieces: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def _zstd(compressed: Iterator[bytes]) -> Iterator[bytes]:
-    """Decompress all zstd frames of a file.
-
-    The file reader of zstandard reports no error if a file ends in the middle of a frame, so the frames are followed
-    here.
-    """
-    frame = zstandard.ZstdDecompressor().decompressobj()
+    """Decompress all zstd frames of a file."""
+    frame = zstd.ZstdDecompressor()
     in_frame = False
     for piece in compressed:
         for start in range(0, len(piece), ZSTD_STEP):
@@ -130,12 +125,12 @@ def _zstd(compressed: Iterator[bytes]) -> Iterator[bytes]:
                 in_frame = True
                 try:
                     yield frame.decompress(remaining)
-                except zstandard.ZstdError as error:
+                except zstd.ZstdError as error:
                     raise DamagedFileError(f"the zstd data is garbled ({error})", truncated=False) from None
                 remaining = b""
                 if frame.eof:
                     remaining = frame.unused_data
-                    frame = zstandard.ZstdDecompressor().decompressobj()
+                    frame = zstd.ZstdDecompressor()
                     in_frame = False
     if in_frame:
         raise DamagedFileError("the compressed file ends in the middle of a frame", truncated=True)

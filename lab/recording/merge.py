@@ -7,10 +7,11 @@ import io
 import os
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from compression import zstd
 from pathlib import Path
+from typing import BinaryIO, Literal
 
 import msgspec
-import zstandard
 
 from checkers.history.compression import LINE_MAX
 from checkers.history.features import FeatureFinder, with_features
@@ -73,7 +74,7 @@ def write_history(path: Path, events: Iterable[Event], progress: Callable[[str],
     features = FeatureFinder()
     temporary = path.with_name(f".{path.name}.{os.getpid()}-{os.urandom(4).hex()}")
     try:
-        with _new_compressed_file(temporary) as out:
+        with create_compressed(temporary, "xb") as out:
             lines = bytearray()
             for count, item in enumerate(events, 1):
                 features.add(item)
@@ -93,22 +94,24 @@ def write_history(path: Path, events: Iterable[Event], progress: Callable[[str],
     return count
 
 
-@contextlib.contextmanager
-def _new_compressed_file(path: Path) -> Iterator[zstandard.ZstdCompressionWriter]:
-    compressor = zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True)
-    with path.open("xb") as raw, compressor.stream_writer(raw) as out:
-        yield out
+def create_compressed(path: Path, mode: Literal["wb", "xb"]) -> BinaryIO:
+    """Open a zstd file with a checksum for writing. The buffer halves the time that single lines take."""
+    options: dict[int, int] = {
+        zstd.CompressionParameter.compression_level: ZSTD_LEVEL,
+        zstd.CompressionParameter.checksum_flag: True,
+    }
+    return io.BufferedWriter(zstd.ZstdFile(path, mode, options=options))
 
 
 def _list_features(path: Path, features: Iterable[str]) -> None:
     """Rewrite a history with its features in the first line. They are known only after the last event, and copying the
     bytes is much faster than decoding the journals twice."""
-    with io.BufferedReader(zstandard.open(path, "rb")) as lines:
+    with zstd.open(path) as lines:
         first = msgspec.json.decode(lines.readline())
         if first["f"] != "meta":  # the run ended before its load, and no reader accepts such a file
             return
         path.unlink()
-        with _new_compressed_file(path) as out:
+        with create_compressed(path, "xb") as out:
             out.write(encode_line({**first, "value": with_features(first["value"], features)}) + b"\n")
             shutil.copyfileobj(lines, out)
 

@@ -3,6 +3,7 @@
 import random
 import zlib
 from collections.abc import Mapping, Sequence
+from compression import zstd
 from dataclasses import dataclass, field
 
 from nodes.client.queues import is_retry_topic
@@ -113,6 +114,16 @@ def _inflate(body: bytes) -> bytes:
     return decompressed
 
 
+def _unpack_zstd(body: bytes) -> bytes:
+    decompressor = zstd.ZstdDecompressor()
+    decompressed = decompressor.decompress(body, BODY_MAX + 1)
+    if len(decompressed) > BODY_MAX:
+        raise ValueError(f"grows beyond {BODY_MAX} bytes")
+    if not decompressor.eof:
+        raise ValueError("ends too early")
+    return decompressed
+
+
 def _decompress(body: bytes, sys_flag: int) -> tuple[bytes, str]:
     """Decompress a body.
 
@@ -125,11 +136,9 @@ def _decompress(body: bytes, sys_flag: int) -> tuple[bytes, str]:
         except (zlib.error, ValueError) as error:
             return body, f"zlib body cannot be read: {error}"
     if compression == SYS_COMPRESSION_ZSTD:
-        import zstandard
-
         try:
-            return zstandard.ZstdDecompressor().decompress(body, max_output_size=BODY_MAX), ""
-        except zstandard.ZstdError as zstd_error:
+            return _unpack_zstd(body), ""
+        except (zstd.ZstdError, ValueError) as zstd_error:
             return body, f"zstd body cannot be read: {zstd_error}"
     if compression == SYS_COMPRESSION_LZ4:
         return body, "LZ4 bodies are not supported"

@@ -2,10 +2,10 @@
 
 import json
 import os
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from lab.hosts.privileges import abilities
 from tests.interop.conftest import release_or_skip
@@ -62,7 +62,7 @@ def run(folder: Path, version: str, *options: str, plan: str = PLAN) -> Judged:
 
 def journals(judged: Judged) -> list[str]:
     """What the clients journalled, line by line."""
-    with zstandard.open(judged.run / "history.jsonl.zst", "rt", encoding="utf-8") as lines:
+    with zstd.open(judged.run / "history.jsonl.zst", "rt", encoding="utf-8") as lines:
         return [line for line in lines if isinstance(json.loads(line)["process"], int)]
 
 

@@ -15,12 +15,12 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from compression import zstd
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import pytest
-import zstandard
 
 from checkers.checks.soundness.disturbed_runs import DISTURBED_FAULT
 from checkers.results.reasons import ReasonKind, SentenceKind
@@ -80,7 +80,7 @@ class Judged:
 def events(judged: Judged) -> Iterator[dict[str, Any]]:
     """Yield the events in the history of the newest run."""
     with (judged.run / "history.jsonl.zst").open("rb") as file:
-        for line in io.TextIOWrapper(zstandard.ZstdDecompressor().stream_reader(file)):
+        for line in io.TextIOWrapper(zstd.ZstdFile(file)):
             yield json.loads(line)
 
 

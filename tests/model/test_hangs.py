@@ -1,9 +1,9 @@
 """A model broker that hangs is restarted and read back. That neither excuses the hang nor changes what is lost."""
 
+from compression import zstd
 from dataclasses import replace
 
 import pytest
-import zstandard
 
 from checkers.facts.facts import gather
 from checkers.facts.faults.restarts import OPERATOR_RESTART, HangSign
@@ -48,7 +48,7 @@ def test_a_hang_stays_invalid_and_its_messages_are_judged_after_the_restart(tmp_
     searched = examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
     assert searched.symptom.category is Category.STALL
     assert not facts.restart.is_cut_short
-    with zstandard.open(folder.history) as file:
+    with zstd.open(folder.history) as file:
         (tmp_path / "cut.jsonl").write_bytes(b"".join(file.read().splitlines(keepends=True)[: restart.index]))
     assert gather(load_history(tmp_path / "cut.jsonl"), folder.path).restart.is_cut_short
 

@@ -2,9 +2,8 @@
 
 import io
 import json
+from compression import zstd
 from pathlib import Path
-
-import zstandard
 
 RECORDED = Path(__file__).parent / "recordings" / "valid"
 
@@ -12,7 +11,7 @@ RECORDED = Path(__file__).parent / "recordings" / "valid"
 def lines(path):
     """The objects of a file of JSON lines, compressed or not."""
     with path.open("rb") as file:
-        whole = zstandard.ZstdDecompressor().stream_reader(file) if path.suffix == ".zst" else file
+        whole = zstd.ZstdFile(file) if path.suffix == ".zst" else file
         with io.TextIOWrapper(whole, encoding="utf-8") as text:
             yield from map(json.loads, text)
 

@@ -2,10 +2,10 @@
 
 import ast
 import json
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from checkers.facts.faults import fault_effects
 from checkers.facts.faults.older_faults import effects_by_name
@@ -77,7 +77,7 @@ def test_effects_depend_on_options():
 
 def renamed_recording(source, target, *, with_effects):
     """Write a recording in which each kind of fault has a name that the checkers have never heard of."""
-    with zstandard.open(source, "rt") as file:
+    with zstd.open(source, "rt") as file:
         events = [json.loads(line) for line in file]
     for event in events:
         value = event.get("value")

@@ -19,11 +19,11 @@ import tarfile
 import tempfile
 import zlib
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 from typing import IO, Any, Final
 
 import msgspec
-import zstandard
 
 from lab.container_spec import Image
 from lab.errors import LabError, SetupError
@@ -39,7 +39,7 @@ ARCHITECTURE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(os.uname().mac
 _NAME_KEYS: Final = ("io.containerd.image.name", "org.opencontainers.image.ref.name")
 _DAMAGE: Final = (
     OSError, ValueError, KeyError, EOFError, OverflowError, RecursionError, msgspec.DecodeError, tarfile.TarError,
-    zlib.error, lzma.LZMAError, zstandard.ZstdError,
+    zlib.error, lzma.LZMAError, zstd.ZstdError,
 )  # fmt: skip
 
 
@@ -207,8 +207,8 @@ def _opened_tar(path: Path, scratch: Path | None) -> Iterator[tarfile.TarFile]:
         file: IO[bytes] = files.enter_context(path.open("rb"))
         is_zstd = file.read(len(ZSTD_MAGIC)) == ZSTD_MAGIC
         file.seek(0)
-        if is_zstd:  # its stream cannot seek
-            reader = zstandard.ZstdDecompressor().stream_reader(file, read_across_frames=True)
+        if is_zstd:  # seeking backwards in it would decompress it again
+            reader = zstd.ZstdFile(file)
             file = files.enter_context(tempfile.TemporaryFile(dir=scratch))
             while data := reader.read(1 << 20):
                 if file.write(data) and file.tell() > BYTES_MAX:

@@ -8,10 +8,9 @@ import os
 import shutil
 import stat
 import tarfile
+from compression import zstd
 from pathlib import Path
 from typing import IO, Any, Final, cast
-
-import zstandard
 
 BYTES_MAX: Final = 32 << 30
 """Of all layers of one image together, uncompressed."""
@@ -190,7 +189,7 @@ def _decompressed(layer: IO[bytes]) -> IO[bytes]:
     if magic.startswith(b"\x1f\x8b"):
         return cast(IO[bytes], gzip.GzipFile(fileobj=layer, mode="rb"))
     if magic == ZSTD_MAGIC:
-        return zstandard.ZstdDecompressor().stream_reader(layer, read_across_frames=True)
+        return cast(IO[bytes], zstd.ZstdFile(layer))
     return layer
 
 

@@ -5,11 +5,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
-import zstandard
-
 from lab.load.workloads.values import value_in, whole_body
 from lab.recording.event import encode_line
-from lab.recording.merge import ZSTD_LEVEL
+from lab.recording.merge import create_compressed
 from lab.systems.interface.contract import ReplicaDump
 
 DIGEST_BYTES: Final = 8
@@ -27,8 +25,7 @@ def write_messages(
 ) -> ReplicaDump:
     """Write the positions and bodies of one queue's messages, for a replica whose log the lab cannot see. Each message
     is a record of size 1 in a single term."""
-    compressor = zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True)
-    with path.open("wb") as raw, compressor.stream_writer(raw) as out:
+    with create_compressed(path, "wb") as out:
         for number, (position, body) in enumerate(messages):
             digest = hashlib.blake2b(b"%d %b" % (position, body), digest_size=DIGEST_BYTES).hexdigest()
             value = value_in(body) if whole_body(body, message_bytes) else None

@@ -99,7 +99,7 @@ SERVER: Final = Server(
     ENTRIES["kafka"].default_release,
     _fetch,
     "confluent_kafka",
-    "confluent-kafka>=2.6,<3",
+    "confluent-kafka>=2.17,<3",
     ORIGIN,
     partial(artifact_versions, "org.apache.kafka", "kafka_2.13"),
     _recognize,

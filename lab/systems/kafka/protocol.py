@@ -7,11 +7,11 @@ import json
 import socket
 import struct
 from collections.abc import Iterator, Sequence
+from compression import zstd
 from dataclasses import replace
 from io import BytesIO
 from typing import NamedTuple
 
-import zstandard
 from confluent_kafka import KafkaError, KafkaException
 
 from lab.systems.kafka.settings import PORTS as PORTS
@@ -261,7 +261,7 @@ def _whole_batches(batches: bytes) -> Iterator[_Batch]:
 def _records(payload: bytes, codec: int, count: int) -> Iterator[tuple[int, bytes, bytes]]:
     """Yield the distance from the batch's first offset, the key and the value of each record."""
     if codec:
-        payload = {1: gzip.decompress, 4: zstandard.ZstdDecompressor().decompressobj().decompress}[codec](payload)
+        payload = {1: gzip.decompress, 4: zstd.decompress}[codec](payload)
     records = Answer(payload)
     for _ in range(count):
         record = Answer(records.read(records.varint()))

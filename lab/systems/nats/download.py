@@ -27,7 +27,7 @@ SERVER: Final = Server(
     ENTRIES["nats"].default_release,
     _build,
     "nats",
-    "nats-py>=2.15,<3",
+    "nats-py>=2.17,<3",
     ORIGIN,
     partial(module_versions, MODULE),
     _recognize,

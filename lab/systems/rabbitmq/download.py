@@ -82,4 +82,4 @@ def _recognize(path: Path) -> UsersServer:
 
 
 ORIGIN: Final = "from apt if that has the version, else from conda-forge"
-SERVER: Final = Server(DEFAULT_RELEASE, _fetch, "aio_pika", "aio-pika>=9.5,<11", ORIGIN, _published, _recognize)
+SERVER: Final = Server(DEFAULT_RELEASE, _fetch, "aio_pika", "aio-pika>=10.2,<11", ORIGIN, _published, _recognize)

@@ -12,12 +12,10 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 
-import zstandard
-
 from lab.load.workloads.values import value_in
 from lab.plan.topology import Group
 from lab.recording.event import encode_line
-from lab.recording.merge import ZSTD_LEVEL
+from lab.recording.merge import create_compressed
 from lab.systems.interface.contract import ReplicaDump, View
 from lab.systems.interface.dump_files import DIGEST_BYTES, file_digest
 from lab.systems.rocketmq.calls import NodeStatus, RecordCalls
@@ -132,10 +130,7 @@ async def dump_replica(
     if twin is not None and twin.path is not None and await _has_log_of(system, status, twin):
         await asyncio.to_thread(shutil.copyfile, twin.path, path)
         return replace(twin, node=status.node, path=path)
-    with (
-        path.open("wb") as raw,
-        zstandard.ZstdCompressor(level=ZSTD_LEVEL, write_checksum=True).stream_writer(raw) as out,
-    ):
+    with create_compressed(path, "wb") as out:
         await _copy_log(system, status, group, index, out, dump)
     dump.digest = await asyncio.to_thread(file_digest, path)
     dump.complete = not dump.reason

@@ -26,7 +26,7 @@ SERVER: Final = Server(
     ENTRIES["valkey"].default_release,
     partial(fetch_from_conda_forge, "valkey-server"),
     "redis",
-    "redis>=6,<9",
+    "redis>=8.2,<9",
     ORIGIN,
     partial(package_versions, "valkey-server"),
     recognize,

@@ -1,16 +1,18 @@
 """Writes the files that tests need, histories and dumps of replicas, as JSON lines."""
 
 import hashlib
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
 import msgspec
-import zstandard
 
 from checkers.history.event import Event
 from tests.unit.checkers.story import GROUP, QUEUE, Story, value
 
 SIZE = 100
+
+CHECKED = {zstd.CompressionParameter.checksum_flag: True}
 
 
 def encoded(lines):
@@ -21,7 +23,7 @@ def encoded(lines):
 def write_lines(path, lines):
     """Write events or dicts to a file; one whose name ends in .zst is compressed."""
     text = encoded(lines)
-    path.write_bytes(zstandard.ZstdCompressor(write_checksum=True).compress(text) if path.suffix == ".zst" else text)
+    path.write_bytes(zstd.compress(text, options=CHECKED) if path.suffix == ".zst" else text)
 
 
 def lines(events: list[Event]) -> list[bytes]:

@@ -40,7 +40,7 @@ def test_the_examples_of_the_documentation_run(name: str, tmp_path: Path, monkey
 def test_importing_the_package_is_light() -> None:
     """Neither numpy nor msgspec until a name is used; every promised name is there."""
     code = (
-        "import checkers, sys; assert not {'numpy', 'msgspec', 'zstandard'} & set(sys.modules), 'heavy'; "
+        "import checkers, sys; assert not {'numpy', 'msgspec'} & set(sys.modules), 'heavy'; "
         "assert set(checkers.__all__) <= set(dir(checkers)); [getattr(checkers, name) for name in checkers.__all__]"
     )
     subprocess.run([sys.executable, "-c", code], check=True, cwd=ROOT)

@@ -4,10 +4,10 @@ import gzip
 import io
 import tracemalloc
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from checkers.history import compression
 from checkers.history.builder import load_history
@@ -17,7 +17,7 @@ from tests.examples import examples
 from tests.unit.checkers.files import encoded
 
 Pack = Callable[[bytes], bytes]
-PACKS: list[Pack] = [zstandard.ZstdCompressor().compress, lambda data: gzip.compress(data, mtime=0)]
+PACKS: list[Pack] = [zstd.compress, lambda data: gzip.compress(data, mtime=0)]
 META = encoded([Event(0, 0, "lab", "info", "meta", {"format": 1, "run": "r"})])
 
 

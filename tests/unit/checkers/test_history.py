@@ -2,13 +2,13 @@
 
 import random
 import sys
+from compression import zstd
 from pathlib import Path
 from types import SimpleNamespace
 
 import msgspec
 import numpy as np
 import pytest
-import zstandard
 
 from checkers.history import compiled_reader
 from checkers.history.builder import build_history, load_history
@@ -43,8 +43,8 @@ def test_what_was_written_is_read(tmp_path: Path, name: str) -> None:
 
 def test_a_frame_that_was_never_closed_can_be_read_as_far_as_it_goes(tmp_path: Path) -> None:
     path = tmp_path / "h.jsonl.zst"
-    frame = zstandard.ZstdCompressor().compressobj()
-    path.write_bytes(frame.compress(encoded(good_story().events)) + frame.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK))
+    frame = zstd.ZstdCompressor()
+    path.write_bytes(frame.compress(encoded(good_story().events)) + frame.flush(frame.FLUSH_BLOCK))
     with pytest.raises(HistoryError) as caught:
         list(read_events(path))
     assert caught.value.truncated

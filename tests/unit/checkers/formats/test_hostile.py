@@ -5,11 +5,11 @@ import json
 import random
 import tracemalloc
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
 import pytest
-import zstandard
 
 from checkers.linearizability.formats.read import FormatError, Options, read_operations, read_source
 from checkers.linearizability.formats.source import Limits, Source
@@ -268,7 +268,7 @@ def test_many_small_forms_are_no_long_one() -> None:
     assert len(imported(text, "register", limits=Limits(line=200), piece=64, format="edn").operations) == 1
 
 
-@pytest.mark.parametrize("pack", [zstandard.ZstdCompressor().compress, gzip.compress])
+@pytest.mark.parametrize("pack", [zstd.compress, gzip.compress])
 def test_a_damaged_wrapping(pack: Any, tmp_path: Path) -> None:
     """Cut short or garbled is said with the line that was being read; a bomb is not unfolded."""
     text = "".join(line(index, index, "invoke", "write", index * 7919) for index in range(2000))

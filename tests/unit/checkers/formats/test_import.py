@@ -1,12 +1,12 @@
 """Histories of every format become the same operations, wrapped and cut into pieces in any way."""
 
 import gzip
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import pytest
-import zstandard
 
 from checkers.history.event import Event, EventType
 from checkers.linearizability.checker import decide
@@ -92,7 +92,7 @@ def test_operations_carry_their_lines_and_outcomes() -> None:
     assert (result[0].invoked_line, result[0].returned_line, result[5].returned_line) == (1, 3, None)
 
 
-@pytest.mark.parametrize("wrap", [lambda data: data, zstandard.ZstdCompressor().compress, gzip.compress])
+@pytest.mark.parametrize("wrap", [lambda data: data, zstd.compress, gzip.compress])
 @pytest.mark.parametrize("end", ["\n", ""])
 def test_wrapping_does_not_matter(wrap: Any, end: str, tmp_path: Path) -> None:
     """Told by the first bytes, not by the name; a last line without an end counts, and two frames are one file."""

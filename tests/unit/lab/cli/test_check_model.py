@@ -4,11 +4,11 @@ import gzip
 import json
 import re
 import xml.etree.ElementTree as ET
+from compression import zstd
 from pathlib import Path
 from typing import Any
 
 import pytest
-import zstandard
 from click.testing import CliRunner, Result
 
 from checkers.linearizability.models import NAMES
@@ -258,7 +258,7 @@ def test_wrapped_histories(tmp_path: Path) -> None:
     """And what is written of them has a plain name."""
     text = history(*SAMPLES[1][1]).encode()
     Path("h.jsonl.gz").write_bytes(gzip.compress(text))
-    Path("h2.jsonl.zst").write_bytes(zstandard.ZstdCompressor().compress(text))
+    Path("h2.jsonl.zst").write_bytes(zstd.compress(text))
     assert lab_check("h.jsonl.gz", "--model", "register", "--minimize").exit_code == 1
     assert lab_check("h2.jsonl.zst", "--model", "register").exit_code == 1
     assert Path("h.minimal.jsonl").exists()

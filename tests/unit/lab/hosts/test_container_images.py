@@ -11,10 +11,10 @@ import subprocess
 import sys
 import tarfile
 import time
+from compression import zstd
 
 import psutil
 import pytest
-import zstandard
 
 from lab.container_spec import Container, Image, Mount, MountKind
 from lab.errors import SetupError
@@ -128,7 +128,7 @@ def test_layers_are_merged_with_their_whiteouts(folder, name):
     assert cache_folder().stat().st_mode & 0o777 == 0o700
 
 
-@pytest.mark.parametrize("compress", [bytes, gzip.compress, zstandard.compress])
+@pytest.mark.parametrize("compress", [bytes, gzip.compress, zstd.compress])
 @pytest.mark.parametrize("form", ["tar", "tar.gz", "TAR.ZST", "folder"])
 def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
     files, index_digest = oci_files(LOWER, UPPER, compress=compress)
@@ -137,9 +137,7 @@ def test_the_oci_layout_gives_the_image_of_this_machine(folder, compress, form):
             (path := folder / "bus" / entry.name).parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(files[entry.name])
     if form != "folder":
-        (folder / f"bus.{form}").write_bytes(
-            {"tar": bytes, "tar.gz": gzip.compress}.get(form, zstandard.compress)(data)
-        )
+        (folder / f"bus.{form}").write_bytes({"tar": bytes, "tar.gz": gzip.compress}.get(form, zstd.compress)(data))
     assert files_of(load_image("bus:1")) == MERGED
     assert load_image(f"bus@{index_digest}").id == load_image("bus:1").id
     with pytest.raises(MissingImageError, match="docker save -o"):

@@ -5,10 +5,10 @@ import os
 import re
 import subprocess
 import sys
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 import brokerlab
 from checkers.declarations.check_names import CheckCode
@@ -69,7 +69,7 @@ def test_slower_polls_make_fewer_status_requests_and_leave_the_invariants_on(res
     assert slower.verdict, slower.verdict.why
 
     def status_events(run):
-        with zstandard.open(run.folder.history, "rt") as history:
+        with zstd.open(run.folder.history, "rt") as history:
             return sum(json.loads(line)["f"] == "status" for line in history)
 
     assert 0 < 2 * status_events(slower) < status_events(result)

@@ -2,11 +2,11 @@
 
 import asyncio
 import json
+from compression import zstd
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-import zstandard
 
 from checkers.declarations.claims import Claims
 from checkers.history.meta import Gates
@@ -195,7 +195,7 @@ def test_a_former_master_returns_empty_and_the_load_lasts_until_no_send_fails(ki
     load = {**SMALL["load"], "route_poll": "15s"}
     tables = {**SMALL, "simulated": True, "cluster": cluster, "load": load, "master": {"brokerRole": role}}
     result = run_plan(check_tables(tables | {"fault": steps}, NOWHERE), tmp_path)
-    history = zstandard.open(result.folder.path / "history.jsonl.zst", "rt").read()
+    history = zstd.open(result.folder.path / "history.jsonl.zst", "rt").read()
     assert history.count("deleted the store of broker-a-0") == 1
     assert json.loads(result.folder.verdict.read_text())["faults"][0]["rto"]["state"] != "never"
     assert result.verdict.valid.word == verdict, result.verdict.why

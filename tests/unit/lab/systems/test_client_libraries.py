@@ -12,7 +12,7 @@ from lab.systems.compose.running_services import needing_library
 from lab.systems.downloads import client_libraries
 
 
-@pytest.mark.parametrize(("driver", "requirement"), [("nats", "'nats-py>=2.15,<3'"), ("mine.py", "absent_library")])
+@pytest.mark.parametrize(("driver", "requirement"), [("nats", "'nats-py>=2.17,<3'"), ("mine.py", "absent_library")])
 def test_the_command_names_the_labs_own_python(driver, requirement):
     with pytest.raises(SetupError) as raised, needing_library(SimpleNamespace(name=driver)):
         raise ModuleNotFoundError(name="absent_library")

@@ -2,10 +2,10 @@
 
 import json
 import tomllib
+from compression import zstd
 from itertools import combinations
 
 import pytest
-import zstandard
 
 from checkers.judging.judgement import judge
 from checkers.results.verdict import Validity
@@ -116,7 +116,7 @@ def test_a_skipped_fault_is_counted_and_excuses_nothing(with_skip):
     ids=["the plan does not allow it", "it has hit a node"],
 )
 def test_a_fault_is_not_skipped_just_because_its_event_says_so(with_skip, old, new, tmp_path):
-    with zstandard.open(with_skip.folder.history, "rb") as history:
+    with zstd.open(with_skip.folder.history, "rb") as history:
         events = history.read()
     assert old in events
     (tmp_path / "history.jsonl").write_bytes(events.replace(old, new))

@@ -3,13 +3,13 @@
 import asyncio
 import struct
 from collections.abc import Collection, Iterator, Mapping
+from compression import zstd
 from itertools import pairwise
 from pathlib import Path
 from typing import cast
 
 import msgspec
 import pytest
-import zstandard
 
 from checkers.facts.replica_dumps import load_replicas
 from checkers.history.builder import load_history
@@ -139,7 +139,7 @@ def status(end: int, epochs: tuple[tuple[int, str, int], ...] = ((1, "a", 0),)) 
 def dump_of(replica: Replica, end: int, folder: Path) -> tuple[Dump, list[dict[str, object]]]:
     path = folder / "n.jsonl.zst"
     dump = asyncio.run(dump_replica(cast(System, replica), status(end), "broker-a", path))
-    text = zstandard.ZstdDecompressor().decompressobj().decompress(path.read_bytes())
+    text = zstd.decompress(path.read_bytes())
     return dump, [msgspec.json.decode(line) for line in text.splitlines()]
 
 
