@@ -15,6 +15,7 @@ r"""Do messages survive a failover? A lab of RocketMQ brokers with injected faul
 The names of ``__all__`` are the stable interface. They are imported at their first use.
 """
 
+from types import LazyImportType
 from typing import Any, Final
 
 from brokerlab.neighbours import check_not_shadowed
@@ -81,7 +82,8 @@ def __getattr__(name: str) -> Any:
     if name not in _LAZY_IMPORTS:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     check_not_shadowed()
-    return _LAZY_IMPORTS[name].resolve()
+    found = _LAZY_IMPORTS[name]  # Python binds a name at once if its module is loaded already
+    return found.resolve() if isinstance(found, LazyImportType) else found
 
 
 def __dir__() -> list[str]:

@@ -354,3 +354,8 @@ def test_the_methods_of_a_cluster_have_signatures_at_run_time():
     methods = dict(inspect.getmembers(brokerlab.Cluster, inspect.isfunction))
     signatures = {name: inspect.signature(method) for name, method in methods.items()}
     assert "self" in signatures["judge"].parameters
+
+
+def test_a_name_whose_module_was_imported_before_the_package_is_found():
+    program = "import lab.errors, brokerlab; assert brokerlab.LabError is lab.errors.LabError"
+    subprocess.run([sys.executable, "-c", program], check=True)
