@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Mapping
 from typing import Final
 
-from nemesis.levers.network_levers import UNIMPAIRED, Impairment
+from nemesis.levers.impairment import UNIMPAIRED, Impairment
 
 _Link = tuple[str, str]  # the source host and the destination host
 _ImpairedLinks = tuple[tuple[_Link, ...], Impairment]

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
-from nemesis.levers.network_levers import Impairment
+from nemesis.levers.impairment import Impairment
 from nemesis.world import CrashState, DiskFailure, Pair, Processes, Share, Tail, World, WrongTime
 
 

@@ -4,40 +4,37 @@ Its scripts draw the data that `operations` packs. A browser without scripts sho
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
 from pathlib import Path
 from textwrap import shorten
 from typing import Any, Final
 
 import msgspec
 import numpy as np
-from markupsafe import Markup, escape
 
 from checkers.declarations.check_names import CheckCode, name_of
 from checkers.declarations.words import Words
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
-from checkers.facts.run_start import start_of
 from checkers.facts.service.downtime import Affected, Downtime, downtime_of, longest_downtime
 from checkers.facts.service.group_outages import avoided_group_outages
 from checkers.facts.text import describe_event
 from checkers.history.builder import load_history
 from checkers.history.columns import History
 from checkers.history.meta import Meta, StartedSetting
-from checkers.history.stored_plan import stored_plan
 from checkers.node_logs.reading import Start
 from checkers.programs.result import parse_programs_result
 from checkers.report.assets import assets, pack_data, templates
 from checkers.report.charts import timeline
-from checkers.report.cluster_data import cluster_data, log_lines
+from checkers.report.cluster_data import cluster_data
 from checkers.report.first_screen import FirstScreen, first_screen
 from checkers.report.history_page.run_calls import call_section, example_of_run
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
+from checkers.report.log_lines import log_lines
 from checkers.report.log_result import log_result, settings_text
 from checkers.report.operations import operations
 from checkers.report.queue_view import queue_views
+from checkers.report.run_description import RunDescription, describe_run
 from checkers.report.series import idle_spans_s, read_series
 from checkers.report.tables import fate_columns, fault_names, tables
 from checkers.report.terminal import (
@@ -56,9 +53,8 @@ from checkers.results.risk import NO_RISK_CELL
 from checkers.results.summary import idle_suffix, outage_text, time_away
 from checkers.results.verdict import Anomaly, Record, Severity, Validity, Verdict
 from checkers.safe_files import replace_file
-from checkers.text.escaping import clipped, visible
+from checkers.text.escaping import clipped
 from checkers.text.formatting import joined
-from checkers.text.passwords import masked_plan, masked_tables, masked_text, secrets_in
 lazy from checkers.report.key_data import DroppingStop, KeyData
 
 OPERATIONS_SHOWN: Final = 8
@@ -447,65 +443,3 @@ def _outage_caption(downtime: Downtime) -> str:
     if downtime.affected is Affected.GROUPS:
         return f"Sends to {clipped(joined(downtime.groups))} fail or wait, while other groups serve."
     return "Some writes fail or wait." if downtime.affected is Affected.SOME_WRITES else "Some sends fail or wait."
-
-
-# --- Describes a run for its report: plan, settings, versions, date and command, from its folder and its history.
-
-SOURCE_CHARS: Final = 40_000
-SETTINGS: Final = {
-    "namesrv": "",
-    "broker": "",
-    "master": "",
-    "slave": "",
-    "topic": "topic.",
-    "client": "client.",
-    "role": "role.",
-}
-"""The tables of a plan with the settings of the system, each with the prefix of their names in `--set`."""
-
-
-@dataclass(frozen=True, slots=True)
-class RunDescription:
-    """What a report says about the run itself. `settings` has the properties of the nodes that were set, `source`
-    the plan."""
-
-    name: str
-    text: str = ""
-    start: Start | None = None
-    command: str = ""
-    settings: Mapping[str, str] = field(default_factory=dict)
-    versions: Mapping[str, str] = field(default_factory=dict)
-    source: Markup = field(default_factory=Markup)
-
-    @property
-    def settings_line(self) -> str:
-        """Return the settings as one line."""
-        return " ".join(f"{key}={value}" for key, value in self.settings.items())
-
-    @property
-    def date(self) -> str:
-        """Return when the run began, to the second; empty if that is not known."""
-        if self.start is None:
-            return ""
-        return f"{datetime.fromtimestamp(self.start.wall_ms // 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
-
-
-def _text_values(table: Any) -> dict[str, str]:
-    return {str(key): str(value) for key, value in table.items()} if isinstance(table, dict) else {}
-
-
-def describe_run(history: History, folder: Path | None) -> RunDescription:
-    """Return the description of a run. Without a folder it has only what the history says."""
-    source, plan = stored_plan(folder)
-    settings = {
-        prefix + key: value for name, prefix in SETTINGS.items() for key, value in _text_values(plan.get(name)).items()
-    }
-    return RunDescription(
-        name=history.meta.subject or str(plan.get("name") or history.meta.run or "a history"),
-        text=str(plan.get("text", "")),
-        start=start_of(history, folder),
-        command=masked_text(history.meta.started.command, secrets_in(plan)),
-        settings=masked_tables(settings),
-        versions=_text_values(plan.get("versions")),
-        source=escape(visible(clipped(masked_plan(source), SOURCE_CHARS))),
-    )

@@ -15,11 +15,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-import psutil
-
 from checkers.results.verdict import Verdict
+from lab.batch.start_priority import StartPriority
 from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, SetupError
-from lab.hosts.kernel.netns import is_machine_root
 from lab.interpreter import python_command
 from lab.plan.plan import Plan
 from lab.plan.planfile import value_text, with_files_in, write_plan
@@ -202,57 +200,3 @@ def _plan_file(plan: AnyPlan, folder: Path) -> str:
     plan = with_files_in(plan, Path()) if isinstance(plan, Plan) else plan_of_tables(plan, Source("run(…)"))
     path.write_text(write_plan(plan))
     return str(path)
-
-
-# --- Gives a run a low CPU priority while its cluster starts, so that it does not delay runs that measure a downtime.
-#
-# Starting six JVMs takes both cores of a small machine for seconds. At equal priority, a broker that another run
-# restarts meanwhile gets a quarter of a core, and that run has to be repeated.
-
-EXTRA_NICENESS: Final = 10
-"""This leaves a process about a tenth of the CPU time that a competing one gets."""
-
-
-class StartPriority:
-    """The priority of the run whose process has this id and leads a session of its own.
-
-    Only root may raise a priority again, so for other users nothing changes.
-    """
-
-    def __init__(self, pid: int) -> None:
-        self._pid = pid
-        self._usual_niceness = os.getpriority(os.PRIO_PROCESS, 0)
-        self._lowered: set[int] = set()
-
-    def lower(self) -> None:
-        """Lower the priority of the run's present processes. Call it again and again, since the run starts more."""
-        if not is_machine_root():
-            return
-        for pid in self._processes() - self._lowered:
-            _set_niceness(pid, self._usual_niceness + EXTRA_NICENESS, EXTRA_NICENESS)
-            self._lowered.add(pid)
-
-    def restore(self) -> None:
-        """Give the usual priority back to all processes of the run, also to those that have inherited the low one."""
-        if not self._lowered:
-            return
-        _set_niceness(self._pid, self._usual_niceness, 0)  # first, so that no further process inherits it
-        for pid in self._processes():
-            _set_niceness(pid, self._usual_niceness, 0)
-        self._lowered.clear()
-
-    def _processes(self) -> set[int]:
-        """Return the ids of the run's process and all its descendants; none if it has ended."""
-        try:
-            return {self._pid, *(child.pid for child in psutil.Process(self._pid).children(recursive=True))}
-        except psutil.Error:
-            return set()
-
-
-def _set_niceness(pid: int, of_threads: int, of_session: int) -> None:
-    """Set the niceness of all threads in a process's group, and that of its session. The kernel uses the second
-    between sessions if it groups them (autogroup), and the first otherwise."""
-    with contextlib.suppress(OSError):
-        os.setpriority(os.PRIO_PGRP, os.getpgid(pid), of_threads)
-    with contextlib.suppress(OSError):
-        Path(f"/proc/{pid}/autogroup").write_text(str(of_session))

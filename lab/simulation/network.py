@@ -10,7 +10,8 @@ from functools import reduce
 from typing import Final
 
 from lab.simulation.scheduler import Scheduler
-from nemesis.levers.network_levers import HeldConnections, Impairment, ProbeResult
+from nemesis.levers.impairment import Impairment, ProbeResult
+from nemesis.levers.network_levers import HeldConnections
 from nemesis.world import LeverError, Matrix, Pair
 
 ADDRESSES: Final = "10.77.0"

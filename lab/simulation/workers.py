@@ -49,7 +49,7 @@ class _Pipe:
 
 
 class _Process:
-    """Implements ``lab.load.workers.pool.WorkerProcess``."""
+    """Implements ``lab.load.workers.process_tree.WorkerProcess``."""
 
     def __init__(self, pid: int, loop: ProcessLoop, worker: Worker) -> None:
         self.pid = pid

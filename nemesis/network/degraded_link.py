@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.network_levers import Impairment, ProbeResult, probe_statistics, render_deviations
+from nemesis.levers.impairment import Impairment, ProbeResult, probe_statistics, render_deviations
 from nemesis.parsing.durations import NS_PER_S, nanoseconds_of
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request, names_in

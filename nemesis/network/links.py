@@ -7,7 +7,7 @@ from typing import Final
 
 from nemesis.fault import FaultError
 from nemesis.network import grudge
-from nemesis.network.grudge import render_hosts
+from nemesis.network.cut_text import render_hosts
 from nemesis.parsing.shape_parsing import FOLLOWER_LETTERS, Link
 from nemesis.recorded_choices import recorded_choices, with_targets
 from nemesis.targets import TargetError, resolve

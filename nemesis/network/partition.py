@@ -11,8 +11,8 @@ from nemesis.effects import Effect, Effects
 from nemesis.fault import Done, FaultError, Proof, Verified
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.network import grudge
+from nemesis.network.cut_text import render_bridge, render_hosts, render_matrix, render_sides
 from nemesis.network.degraded_link import prove_deferred_links
-from nemesis.network.grudge import render_bridge, render_hosts, render_matrix, render_sides
 from nemesis.network.links import ends_of, hosts_of_ends, lost_pairs, render_links, target_of
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request, names_in

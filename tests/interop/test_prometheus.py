@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from benches.support.ports import free_ports
-from lab.stages.observing.monitoring_process import alerts_in
+from lab.stages.observing.alert_webhook import alerts_in
 from tests.interop.cluster import ROOT, OurCluster
 from tests.interop.processes import Program
 

@@ -13,7 +13,7 @@ import pytest
 
 from lab.hosts.kernel.netns import TCP_TABLE_BUCKETS, inside, own_netns
 from lab.hosts.networking.hosts import HOSTS_MAX, Hosts
-from lab.hosts.networking.network import filter_rules
+from lab.hosts.networking.nft_listing import filter_rules
 from lab.hosts.networking.reachability import GRACE_S, ReachabilityProber
 from nemesis.network.nft import TABLE, NftLever
 from nemesis.network.nft_socket import Change, Entity, NftError, NftSocket

@@ -16,7 +16,7 @@ from lab.hosts.privileges import abilities
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
 from nemesis.flaws import LeverFlaw, with_flawed_levers
-from nemesis.levers.network_levers import UNIMPAIRED
+from nemesis.levers.impairment import UNIMPAIRED
 from nemesis.world import ProofTimeouts, World
 from tests.live.conftest import NAMES
 from tests.live.fixed_roles import FixedRoles

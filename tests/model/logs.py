@@ -16,7 +16,7 @@ from checkers.linearizability.checker import decide
 from checkers.linearizability.formats.lab_history import as_logs
 from lab.load.workloads.outcomes import Completion
 from lab.plan.schedules.randomness import random_stream
-from lab.recording.journal import end_as_unknown
+from lab.recording.killed_journal import end_as_unknown
 from lab.recording.merge import merge_journals
 from lab.systems.system_files.load_clients.clients import FileProcess
 from tests.model.commands import CommandTrial

@@ -28,7 +28,7 @@ from checkers.facts.faults.fault_sizes import FaultSize, limits_memory
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.faults.user_faults import forbids_exits, injection_proven_at
-from checkers.facts.machine.overload import killed_nodes
+from checkers.facts.machine.memory_kills import killed_nodes
 from checkers.facts.machine.stalls import excused_ns
 from checkers.facts.run_length import LAST_MOMENT_NS
 from checkers.facts.serving.node_starts import restarts

@@ -6,7 +6,8 @@ from typing import Any, Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.machine.cpu_waits import cpu_shortage
-from checkers.facts.machine.overload import killed_nodes, shortfall_of
+from checkers.facts.machine.memory_kills import killed_nodes
+from checkers.facts.machine.overload import shortfall_of
 from checkers.facts.machine.stalls import recorded_stalls, stalled_spans
 from checkers.facts.service.serving_conditions import Span
 from checkers.facts.spans import clip_spans, total_seconds

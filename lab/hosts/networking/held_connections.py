@@ -13,8 +13,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.hosts.networking.hosts import Hosts
-from lab.hosts.networking.port_probe import LISTENING, Address, TcpSocket, tcp_sockets
 from lab.hosts.networking.reachability import PROBE_PORT
+from lab.hosts.networking.socket_tables import LISTENING, Address, TcpSocket, tcp_sockets
 from nemesis.levers.network_levers import Arrivals
 from nemesis.network.nft import (
     DESTINATION,

@@ -1,15 +1,11 @@
 """Finds the ports of a node, and sends a request to one, from inside the node's own host."""
 
 import asyncio
-import contextlib
 import ipaddress
 import socket
-import struct
-from dataclasses import dataclass
-from pathlib import Path
-from typing import Final
 
 from lab.hosts.networking.reachability import PROBE_PORT
+from lab.hosts.networking.socket_tables import LISTENING, tcp_sockets
 from lab.infrastructure import Hosts
 from nemesis.world import PortState
 
@@ -45,37 +41,3 @@ async def probe_port(hosts: Hosts, host: str, port: int, ping: bytes, timeout_s:
         return PortState.REFUSES
     finally:
         connection.close()
-
-
-# --- Reads the TCP sockets of a host from the kernel's tables.
-
-LISTENING: Final = "0A"
-
-Address = tuple[str, int]
-
-
-@dataclass(frozen=True, slots=True)
-class TcpSocket:
-    """One socket. An IPv4 address is written as such, even if the socket is one of IPv6."""
-
-    local: Address
-    remote: Address
-    state: str  # as /proc/net/tcp writes it
-    unacknowledged: int  # bytes that were written
-
-
-def tcp_sockets(hosts: Hosts, host: str) -> list[TcpSocket]:
-    """Return all TCP sockets of the host, also those that their owners have closed."""
-    rows = []
-    with hosts.run_inside(host):
-        for table in ("tcp", "tcp6"):
-            with contextlib.suppress(FileNotFoundError):  # the kernel has no IPv6
-                rows += [line.split() for line in Path("/proc/thread-self/net", table).read_text().splitlines()[1:]]
-    return [TcpSocket(_address(row[1]), _address(row[2]), row[3], int(row[4].split(":")[0], 16)) for row in rows]
-
-
-def _address(text: str) -> Address:
-    digits, port = text.split(":")
-    words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]  # in the machine's byte order
-    address = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
-    return str(getattr(address, "ipv4_mapped", None) or address), int(port, 16)

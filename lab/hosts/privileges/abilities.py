@@ -43,7 +43,7 @@ from lab.hosts.storage.disks import DiskError, Disks, FileSystem
 from lab.infrastructure import NodeSpec
 from lab.permissions import PRIVATE
 from nemesis.effects import Need
-from nemesis.levers.network_levers import Impairment, render_deviations
+from nemesis.levers.impairment import Impairment, render_deviations
 from nemesis.network.nft import NftLever
 from nemesis.network.nft_socket import NftError
 from nemesis.world import DiskFailure, LeverError

@@ -10,8 +10,9 @@ from typing import Final
 
 import psutil
 
-from lab.hosts.kernel.cgroups import CONTROLLERS, REMOVE_WAIT_S, Cgroup, find_root, find_tree
-from lab.hosts.manifest import Kind, Manifest, start_ticks
+from lab.hosts.kernel.cgroups import Cgroup
+from lab.hosts.manifest import start_ticks
+from lab.hosts.processes.thread_waits import ThreadWaits
 from nodes.pidfd import open_pidfd
 
 SHELLS: Final = ("sh", "bash", "dash", "ash", "busybox", "ksh", "mksh", "zsh", "fish")
@@ -159,101 +160,3 @@ def _pipe_of(pid: int, fd: int) -> str | None:
     except OSError:
         return None
     return target if target.startswith("pipe:") else None
-
-
-# --- Tells how long a process without a cgroup of its own has waited for a CPU.
-
-
-class ThreadWaits:
-    """Follows the threads of the process whose folder in /proc is given."""
-
-    def __init__(self, process: Path) -> None:
-        self._tasks = process / "task"
-        self._waited_ns: dict[str, int] = {}
-        self._total_ns = 0
-
-    def total_ns(self) -> int | None:
-        """Return the wait so far; None if the kernel does not report it. Threads wait at the same time, so between two
-        calls only the one counts that has waited longest."""
-        if not (waited := self._read()):
-            return None
-        self._total_ns += max(0, *(ns - self._waited_ns.get(thread, 0) for thread, ns in waited.items()))
-        self._waited_ns = waited
-        return self._total_ns
-
-    def _read(self) -> dict[str, int]:
-        waited = {}
-        with contextlib.suppress(OSError):  # the process or a thread may end at any time
-            for thread in os.listdir(self._tasks):
-                with (
-                    contextlib.suppress(OSError, IndexError),
-                    open(f"{self._tasks}/{thread}/schedstat", "rb", 0) as file,
-                ):
-                    waited[thread] = int(file.read(100).split()[1])
-        return waited
-
-
-# --- The cgroups (version 2) of one lab: one for the lab, and one below it for the processes of each node.
-#
-# A process is in only one cgroup of version 2. So if this tree also limits CPU time and memory, a node has two
-# cgroups, one below the other: ``NODE`` has the limits and outlasts restarts, ``NODE/processes`` is frozen and killed.
-
-PROCESSES: Final = "processes"
-
-
-class NodeCgroups:
-    """Creates and removes the cgroups of a lab, and keeps the manifest up to date.
-
-    With ``with_limits`` they are placed where the controllers cpu and memory are available, if version 2 has such a
-    place. Otherwise they are below the cgroup of this process.
-    """
-
-    def __init__(self, manifest: Manifest | None, *, with_limits: bool = False) -> None:
-        self._manifest = manifest
-        tree = find_tree() if with_limits else None
-        self.has_limits = tree is not None and tree.version == 2
-        parent = tree.cpu if tree is not None and self.has_limits else find_root()
-        self.folder = None if parent is None else parent / f"brokerlab-{os.getpid()}-{os.urandom(4).hex()}"
-        """The lab's cgroup; None if the machine has no version 2, or does not let this user create one."""
-        self._created: dict[Path, None] = {}  # in the order of their creation
-
-    def open(self) -> None:
-        """Create the lab's cgroup, or set `folder` to None if that is refused."""
-        if self.folder is None:
-            return
-        try:
-            self._create(self.folder)
-            if self.has_limits:
-                (self.folder / "cgroup.subtree_control").write_text(" ".join(f"+{name}" for name in CONTROLLERS))
-        except OSError:  # signals are used instead
-            self.close()
-
-    def for_processes(self, node: str) -> Cgroup | None:
-        """Create and return the cgroup for the node's next incarnation; None without cgroups. Raises OSError."""
-        if self.folder is None:
-            return None
-        cgroup = self._create(self.folder / node)
-        return self._create(cgroup.folder / PROCESSES) if self.has_limits else cgroup
-
-    def remove(self, cgroup: Cgroup, wait_s: float = REMOVE_WAIT_S) -> None:
-        """Remove one cgroup, unless it is still in use after ``wait_s``. Blocking."""
-        if not cgroup.folder.exists() or cgroup.remove(wait_s):
-            self._created.pop(cgroup.folder, None)
-            if self._manifest is not None:
-                with contextlib.suppress(OSError):  # the disk is full; an entry for a removed cgroup does no harm
-                    self._manifest.removed(Kind.CGROUP, cgroup.folder)
-
-    def close(self) -> None:
-        """Remove all cgroups, after their processes have ended. May be called twice."""
-        for folder in reversed(list(self._created)):
-            self.remove(Cgroup(folder))
-        self.folder = None
-        self.has_limits = False
-
-    def _create(self, folder: Path) -> Cgroup:
-        if self._manifest is not None:
-            self._manifest.will_create(Kind.CGROUP, folder)
-        self._created[folder] = None
-        cgroup = Cgroup(folder)
-        cgroup.create()
-        return cgroup

@@ -33,7 +33,8 @@ from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.port_probe import listening_ports, probe_port
 from lab.hosts.processes import other_user
 from lab.hosts.processes.log_causes import cause_text
-from lab.hosts.processes.node_process import NodeCgroups, NodeProcess
+from lab.hosts.processes.node_cgroups import NodeCgroups
+from lab.hosts.processes.node_process import NodeProcess
 from lab.hosts.processes.node_table import NodeTable
 from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from lab.permissions import follow_private_parent, read_file

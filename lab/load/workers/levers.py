@@ -11,7 +11,8 @@ from lab.load.workers.pool import WorkerPool
 from lab.load.workers.worker import Restart, WorkerSpec
 from lab.load.workloads.client_process import Tally
 from lab.plan.plan import GRPC, Plan
-from lab.recording.journal import Journal, end_as_unknown, read_remains
+from lab.recording.journal import Journal
+from lab.recording.killed_journal import end_as_unknown, read_remains
 from nemesis.world import LeverError, NodeState, PortState, Processes
 
 SIGNAL_S: Final = 20.0

@@ -9,22 +9,15 @@ import gc
 import multiprocessing
 import os
 import signal
-import threading
-import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from multiprocessing.connection import Connection
 from multiprocessing.process import BaseProcess
-from multiprocessing.reduction import recv_handle, send_handle
-from pathlib import Path
-from typing import Final, Protocol
-
-import psutil
 
 from lab.errors import LabBugError, SetupError
-from lab.hosts.kernel.parent_thread import die_with_parent
 from lab.infrastructure import MACHINE_CLOCK, Clock
+from lab.load.workers.fork_server import ForkServer, serve_forks
 from lab.load.workers.messages import (
     Answer,
     Begin,
@@ -41,6 +34,7 @@ from lab.load.workers.messages import (
     SetIdle,
     StopLoad,
 )
+from lab.load.workers.process_tree import ProcessTree, WorkerProcess
 from lab.load.workers.worker import Restart, WorkerSpec, worker_main
 from lab.plan.plan import Plan
 from nemesis.world import NodeState, PortState
@@ -99,7 +93,7 @@ class WorkerPool:
         self.specs = {spec.host: spec for spec in specs}
 
     def _start_fork_server(self) -> None:
-        self._fork_server = ForkServer(self._fork(partial(_serve_forks, self.specs))[0])
+        self._fork_server = ForkServer(self._fork(partial(serve_forks, self.specs))[0])
 
     def _fork(self, main: Callable[[Connection, int], None]) -> tuple[Connection, int]:
         """Run ``main`` in a child process; return the pipe to it and its process id."""
@@ -353,166 +347,3 @@ def _child(
         lab_end.close()  # or other workers would not notice that the lab has ended
     gc.freeze()  # no collection needs to search the objects that the worker has inherited
     main(pipe, lab_pid)
-
-
-# --- Forks the successors of killed workers, and the workers of a load that begins in a running cluster.
-#
-# The lab cannot fork safely once it has threads and an event loop. This process is forked before that, and does nothing
-# else.
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class _Request:
-    """The values of a `WorkerSpec` that may have changed since the server was forked."""
-
-    host: str
-    plan: Plan
-    start_ns: int
-    restart: Restart | None
-
-
-class ForkServer:
-    """The lab's end of the connection to the process that runs `_serve_forks`."""
-
-    def __init__(self, pipe: Connection) -> None:
-        self.pipe = pipe
-        self._lock = threading.Lock()
-
-    def fork(self, spec: WorkerSpec, worker_end: Connection) -> int:
-        """Start a worker that talks to the lab through ``worker_end``; return its process id. Blocking.
-
-        Raises OSError or EOFError if the server has ended.
-        """
-        with self._lock:
-            self.pipe.send(_Request(host=spec.host, plan=spec.plan, start_ns=spec.start_ns, restart=spec.restart))
-            send_handle(self.pipe, worker_end.fileno(), 0)
-            return int(self.pipe.recv())
-
-
-def _serve_forks(specs: Mapping[str, WorkerSpec], pipe: Connection, lab_pid: int) -> None:
-    """Fork a worker for each request, until the lab closes the pipe. The workers end with this process."""
-    die_with_parent(lab_pid)
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.SIG_IGN)
-    own_pid = os.getpid()
-    with contextlib.suppress(EOFError, OSError):
-        while True:
-            request: _Request = pipe.recv()
-            spec = replace(specs[request.host], plan=request.plan, start_ns=request.start_ns, restart=request.restart)
-            with Connection(recv_handle(pipe)) as worker_end:
-                _reap()
-                if (pid := os.fork()) == 0:
-                    try:
-                        pipe.close()
-                        os.set_inheritable(worker_end.fileno(), False)
-                        worker_main(spec, worker_end, own_pid)
-                    finally:
-                        os._exit(1)
-            pipe.send(pid)
-    _reap()
-    os._exit(0)
-
-
-def _reap() -> None:
-    with contextlib.suppress(ChildProcessError):
-        while os.waitpid(-1, os.WNOHANG)[0]:
-            pass
-
-
-# --- A worker's process together with the programs that it has started, such as the Java client, as faults act on them.
-
-POLL_S: Final = 0.005
-_ENDED: Final = (psutil.STATUS_ZOMBIE, psutil.STATUS_DEAD)
-
-
-class WorkerProcess(Protocol):
-    """One incarnation of a worker, on this machine or in a simulation."""
-
-    pid: int
-
-    def kill(self) -> None:
-        """End it at once, without letting it close anything."""
-        ...
-
-    def pause(self) -> None:
-        """Stop all its threads."""
-        ...
-
-    def resume(self) -> None:
-        """Undo `pause`."""
-        ...
-
-    def is_gone(self) -> bool:
-        """Return whether nothing of it runs any more."""
-        ...
-
-    def is_stopped(self) -> bool:
-        """Return whether it exists and all its threads are frozen."""
-        ...
-
-
-class ProcessTree:
-    """Implements `WorkerProcess` with signals. The process need not be a child of the lab."""
-
-    def __init__(self, pid: int) -> None:
-        self.pid = pid
-        self._members: list[psutil.Process] = []  # the worker first, then its descendants
-        with contextlib.suppress(psutil.NoSuchProcess):
-            self._members.append(psutil.Process(pid))
-
-    def kill(self) -> None:
-        """Stop all members first, so that none reacts to the end of another."""
-        self.pause()
-        _send_signal(self._members, signal.SIGKILL)
-
-    def pause(self) -> None:
-        """Stop the worker, then its descendants, until no new one appears."""
-        found = self._members
-        while found:
-            _send_signal(found, signal.SIGSTOP)
-            try:
-                found = [child for child in self._members[0].children(recursive=True) if child not in self._members]
-            except psutil.NoSuchProcess:
-                return
-            self._members = [*self._members, *found]
-
-    def resume(self) -> None:
-        """Continue the descendants, then the worker."""
-        _send_signal(self._members[::-1], signal.SIGCONT)
-
-    def is_gone(self) -> bool:
-        """See `WorkerProcess`."""
-        return not self._thread_states()
-
-    def is_stopped(self) -> bool:
-        """See `WorkerProcess`."""
-        return self._thread_states() == {psutil.STATUS_STOPPED}
-
-    def wait(self, timeout_s: float) -> None:
-        """Block until it is gone, but at most so long."""
-        deadline = time.monotonic() + timeout_s
-        while not self.is_gone() and time.monotonic() < deadline:
-            time.sleep(POLL_S)
-
-    def exit_code(self) -> int | None:
-        """Return the exit code of a worker that has ended, negative for a signal; None once its parent has taken it."""
-        try:
-            return os.waitstatus_to_exitcode(int(Path(f"/proc/{self.pid}/stat").read_text().split()[-1]))
-        except OSError, ValueError:
-            return None
-
-    def _thread_states(self) -> set[str]:
-        """Return the states of all threads that have not ended."""
-        states: set[str] = set()
-        for member in self._members:
-            with contextlib.suppress(psutil.NoSuchProcess):
-                for thread in member.threads() if member.is_running() else ():
-                    with contextlib.suppress(psutil.NoSuchProcess):
-                        states.add(psutil.Process(thread.id).status())
-        return states.difference(_ENDED)
-
-
-def _send_signal(processes: list[psutil.Process], number: int) -> None:
-    for process in processes:
-        with contextlib.suppress(psutil.NoSuchProcess):  # psutil also notices a process id that was reused
-            process.send_signal(number)

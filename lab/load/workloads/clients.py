@@ -9,11 +9,10 @@ from typing import Any, Protocol
 
 from lab.load.workloads.client_process import ClientProcess, WorkerContext
 from lab.load.workloads.load_clock import LoadClock
-from lab.load.workloads.pacing import due_operations
-from lab.load.workloads.reading import read_loop, read_one, recorded
+from lab.load.workloads.log_workload import log_loop
+from lab.load.workloads.reading import read_loop
 from lab.load.workloads.recorded_calls import FinalReads, Unread
-from lab.load.workloads.sending import send_late, send_loop, send_one
-from lab.load.workloads.values import value_of
+from lab.load.workloads.sending import send_late, send_loop
 from lab.plan.schedules.operations import Op, log_schedule, send_schedule
 from lab.plan.schedules.threads import Kind, Thread
 from lab.plan.topology import Queue
@@ -136,32 +135,3 @@ class ClientsFactory:
     join_s: float = 0.0
     """How long the load waits for `Clients.await_consumers`. With 0 the consumers begin together with the load, which
     is only for those that always read a log from its first message."""
-
-
-# --- The workload ``log``: append to a queue, read it from an offset, and ask for its end. Check C5 judges it.
-
-
-async def log_loop(process: ClientProcess, load_clock: LoadClock, schedule: Iterator[Op], intended_zero: int) -> None:
-    """Carry out the operations of the schedule until it ends or the load is stopped."""
-    ends: dict[Queue, int] = {}
-    async for op in due_operations(load_clock, schedule, process.context.tally):
-        if op.f == "append":
-            value = value_of(process.context.run, process.thread, op.counter)
-            completion = await send_one(process, "append", op.queue, value, intended=intended_zero + op.at_ns)
-            if completion.kind == "ok":
-                ends[op.queue] = max(ends.get(op.queue, 0), int(completion.extras["offset"]) + 1)
-        elif op.f == "read":
-            start = int(op.position * ends.get(op.queue, 0))
-            batch = await read_one(process, op.queue, start)
-            if batch is not None:
-                ends[op.queue] = max(ends.get(op.queue, 0), batch.end)
-        else:
-            end = await _ask_end(process, op.queue)
-            if end is not None:
-                ends[op.queue] = max(ends.get(op.queue, 0), end)
-
-
-async def _ask_end(process: ClientProcess, queue: Queue) -> int | None:
-    """Ask for the queue's end offset, and record the operation; return None without an answer."""
-    name = str(queue)
-    return await recorded(process, "end", name, lambda: process.end(queue), lambda end: (end, {}), queue=name)

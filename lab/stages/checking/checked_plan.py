@@ -5,13 +5,11 @@ program made. `plan_of_tables` is for callers that only show, store or vary a pl
 seed.
 """
 
-import contextlib
 import math
 import os
 import platform
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from operator import attrgetter
-from string import ascii_lowercase
 from typing import Any, Final, final
 
 import msgspec
@@ -19,7 +17,6 @@ from msgspec.structs import replace
 
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan.duration import Duration
-from lab.plan.fault_tables import FaultStep
 from lab.plan.mistakes import Mistake, Source, independent_mistakes, refusal
 from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
@@ -33,20 +30,17 @@ from lab.plan.topology import (
     ROUND_TRIPS_OF_FIRST_SEND,
     Topology,
     far_clients_round_trip_s,
-    groups_of_faults,
-    has_effect,
     topology_of,
 )
 from lab.stages.checking.checks import mistakes_of
 from lab.stages.checking.cpu_savings import pause_caveats, with_paced_polls, with_saved_cpu
 from lab.stages.checking.drawn_groups import drawn_group_caveats
+from lab.stages.checking.fault_needs import with_fault_needs
 from lab.stages.checking.rolls import roll_mistakes, roll_remarks
 from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
 from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.registry import product_of
 from lab.version import VERSION, commit
-from nemesis.catalogue import CatalogueError, effects_of, parse
-from nemesis.effects import Effect, Need
 lazy from lab.stages.checking.adaptive import outside_envelope, with_adaptive_defaults
 lazy from lab.stages.extensions.loading import checked_digests
 
@@ -117,7 +111,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = with_located_system(product_of(plan).with_needs(_with_fault_needs(plan)), source)
+    plan = with_located_system(product_of(plan).with_needs(with_fault_needs(plan)), source)
     # With the digest that a stored plan has, the checks would take its system file for loaded, and call it.
     versions = {name: version for name, version in plan.versions.items() if name != DIGEST_KEY}
     refuse_mistakes(replace(plan, versions=versions), unread, source, tables)
@@ -143,7 +137,7 @@ def _checked(
     as_written = plan
     bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
-    plan = with_located_system(product.with_roles(product.with_needs(_with_fault_needs(plan)), source), source)
+    plan = with_located_system(product.with_roles(product.with_needs(with_fault_needs(plan)), source), source)
     added = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}
     about_services: list[str] = []
     if product.survey is not None:
@@ -207,58 +201,6 @@ def _doubts(plan: Plan) -> Iterator[str]:
             f"load.operation_timeout = {plan.load.operation_timeout}: the run may wait so long for its last answer; "
             f"milliseconds, as RocketMQ has them, are written {plan.load.operation_timeout.s:.0f}ms"
         )
-
-
-# --- Gives a plan what its faults need, where there is only one way to do so and the plan does not say otherwise.
-
-LONGEST_WAIT_FOR_SERVICE = Duration.seconds(60)
-"""A group is added or removed only while the cluster serves, which another fault may delay."""
-
-
-def _with_fault_needs(plan: Plan) -> Plan:
-    """Return the plan with a second network link for `unplug`, and with the groups of `add-group` and
-    `remove-group`."""
-    if plan.nemesis.adaptive:
-        return plan
-    if has_effect(plan, Need.SECOND_LINK):
-        plan = plan.with_absent("cluster", lines=2)
-    if has_effect(plan, Need.BROKER_GROUPS) and product_of(plan).has_broker_groups:
-        plan = _with_named_groups(_with_group_changes_as_steps(plan))
-    return plan
-
-
-def _with_group_changes_as_steps(plan: Plan) -> Plan:
-    """Return the plan with a step for each change of the groups that it lists among its random faults. A group can be
-    added or removed only once, whereas random faults are repeated, and in any order."""
-    changes = [text for text in plan.nemesis.faults if _changes_groups(text)]
-    steps = [
-        FaultStep(
-            kind=text,
-            at=Duration(plan.time_limit.ns * (number + 1) // (len(changes) + 2)),
-            await_service=LONGEST_WAIT_FOR_SERVICE,
-        )
-        for number, text in enumerate(changes)
-    ]
-    others = tuple(text for text in plan.nemesis.faults if text not in changes)
-    return replace(plan, fault=(*plan.fault, *steps), nemesis=replace(plan.nemesis, faults=others))
-
-
-def _changes_groups(text: str) -> bool:
-    with contextlib.suppress(CatalogueError):  # the check of the random faults reports it
-        parse(text)
-        return effects_of(text).has(Need.BROKER_GROUPS)
-    return False
-
-
-def _with_named_groups(plan: Plan) -> Plan:
-    """Return the plan with a second group, and with broker-c and so on as long as its faults name each of them."""
-    if plan.cluster.sizes:
-        return plan
-    named = groups_of_faults(plan, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
-    count = 2
-    while count < len(ascii_lowercase) and f"broker-{ascii_lowercase[count]}" in named:
-        count += 1
-    return plan.with_absent("cluster", groups=count)
 
 
 # --- Gives clients in a distant zone the time that their distance takes.

@@ -4,17 +4,8 @@ from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from checkers.cluster_state.state import (
-    FOLLOWER,
-    LEADER,
-    ClusterState,
-    Condition,
-    Cuts,
-    Links,
-    NodeState,
-    Role,
-    node_table,
-)
+from checkers.cluster_state.state import FOLLOWER, LEADER, ClusterState, Condition, Cuts, Links, NodeState, Role
+from checkers.cluster_state.table import node_table
 from checkers.declarations.words import Words
 from checkers.text.formatting import joined
 from lab.load.workers.messages import Progress

@@ -1,26 +1,12 @@
 """What watches the cluster from the beginning of the load to the end of the drain."""
 
-import asyncio
-from collections.abc import Callable, Mapping
-
-import msgspec
-
-from checkers.declarations.claims import Claims
-from checkers.facts.faults.changed_settings import CHANGED_SETTINGS, ChangedSettings, Safeguard
-from lab.errors import LabError
-from lab.plan.plan import Plan
 from lab.plan.topology import NAMESRV_PORT
 from lab.show import Show
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.observing.extent_watch import ExtentWatch
+from lab.stages.observing.settings_watch import SettingsWatch
 from lab.stages.observing.status_polling import StatusPoller
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems import product_of
-from nemesis.catalogue import effects_of
-from nemesis.effects import Effect
-from nemesis.fault import Record
-from nemesis.levers.operator_levers import Change
-from nemesis.world import LeverError, NodeState
 lazy from lab.stages.observing.monitoring_process import MonitoringProcess
 
 
@@ -78,75 +64,3 @@ class Observers:
             self._show.line(f"monitoring: {value['name']} {value['state']}: {value['text'][:160]}")
         elif event_name == "monitor-failed":
             self._show.line(f"monitoring: {value}")
-
-
-# --- Reads the brokers' settings again after an operator's command, which may have weakened what they promise.
-
-
-class SettingsWatch:
-    """Records an event ``changed-settings`` whenever a broker's promise changes. ``record`` writes an event."""
-
-    def __init__(self, cluster: TestCluster, record: Callable[[str, object], object]) -> None:
-        self._cluster = cluster
-        self._record = record
-        self._weakened_settings: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
-        self._reading_tasks: list[asyncio.Task[None]] = []
-
-    def note_end(self, step: Record) -> None:
-        """After a step of the plan, read in the background the settings of brokers that it may have changed.
-
-        An operator's command may change any broker. Other steps may restart a broker, and so reset settings that an
-        earlier command has weakened (`_weakened_settings`).
-        """
-        cluster = self._cluster
-        is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
-        for node in (*cluster.topology.brokers, *cluster.topology.spares):
-            may_have_changed = is_command or bool(self._weakened_settings.get(node))
-            if may_have_changed and cluster.supervisor.state(node) is NodeState.RUNNING:
-                self._reading_tasks.append(asyncio.create_task(self._read_settings(node, step.id)))
-
-    async def finish(self) -> None:
-        """Wait for the background tasks that are still reading brokers' settings."""
-        await asyncio.gather(*self._reading_tasks)
-
-    async def _read_settings(self, node: str, step_id: str) -> None:
-        """Ask a broker for its changed settings, and work out which safeguards (replication, write, fsync) they weaken.
-
-        Record an event if the result differs from the last one.
-        """
-        ask = self._cluster.system.abilities.changed_settings
-        if ask is None:  # the system cannot report them
-            return
-        try:
-            settings = await ask(node)
-            dropped = dropped_safeguards(self._cluster.restarts.newest_plan, settings)
-        except LeverError, LabError, ValueError:  # without evidence of a change, the plan's promise stands
-            return
-        if dropped != self._weakened_settings.get(node, ()):
-            self._weakened_settings[node] = dropped
-            change = ChangedSettings(node=node, fault=step_id, settings=settings, dropped=dropped)
-            self._record(CHANGED_SETTINGS, msgspec.to_builtins(change))
-
-
-def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safeguard, ...]:
-    """Return which safeguards of an acknowledged message (replication, write, fsync) new ``settings`` weaken.
-
-    It compares the system's guarantees (claims) before and after. Invalid settings raise ValueError or PlanError.
-    """
-    if not settings:
-        return ()
-    before = _guarantees_of(plan)
-    after = _guarantees_of(product_of(plan).changed(plan, Change(settings=settings)))
-    is_dropped = {
-        # An ack waits for fewer replicas, or no longer for all in-sync ones.
-        Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
-        Safeguard.WRITE: before.written and not after.written,
-        Safeguard.SYNC: before.leader_synced and not after.leader_synced,
-    }
-    return tuple(safeguard for safeguard in Safeguard if is_dropped[safeguard])
-
-
-def _guarantees_of(plan: Plan) -> Claims:
-    """Return what the system promises with a plan's settings."""
-    product = product_of(plan)
-    return product.claims_without_server(plan, product.resolved_settings(plan))

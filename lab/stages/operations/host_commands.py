@@ -1,8 +1,6 @@
 """Runs operators' commands on the hosts of a real cluster. The nodes' supervisor starts them, so none outlives it."""
 
-import asyncio
 import contextlib
-import fcntl
 import itertools
 import os
 import shlex
@@ -10,7 +8,7 @@ import shutil
 import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Final, Self
+from typing import Final
 
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import command_secrets, masked_program_arguments, masked_text, secrets_in
@@ -19,6 +17,7 @@ from lab.hosts.processes.sleeping import SleepState, sleep_state
 from lab.infrastructure import NodeExit, NodeSpec
 from lab.plan.planfile import plan_tables
 from lab.plan.schedules.faults import FaultPlan
+from lab.stages.operations.output_pipe import OutputPipe
 from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.program_variables import Invocation, StartedCluster, invocation
 from nemesis.command_step import TARGET_HOST
@@ -163,52 +162,3 @@ class HostCommands:
         """Return the secrets to mask in a command's record: those in its arguments, in its variables, and in the
         plan."""
         return command_secrets(call.argv) | secrets_in(call.variables) | secrets_in(plan_tables(self._cluster.plan))
-
-
-# --- Collects the end of a process's output in memory, so that it can neither fill a disk nor leave secrets on one.
-
-
-class OutputPipe:
-    """A pipe of which the last ``most_bytes`` are kept. Enter it in an event loop, and leave it when the process that
-    writes to `write_fd` has ended."""
-
-    def __init__(self, most_bytes: int) -> None:
-        self._most_bytes = most_bytes
-        self._tail = b""
-        self._read_bytes = 0
-        self._read_fd, self.write_fd = os.pipe()
-        self._capacity = fcntl.fcntl(self._read_fd, fcntl.F_GETPIPE_SZ)
-
-    def __enter__(self) -> Self:
-        """Begin to read the pipe in the running event loop."""
-        os.set_blocking(self._read_fd, False)
-        asyncio.get_running_loop().add_reader(self._read_fd, self._read)
-        return self
-
-    def __exit__(self, *exception: object) -> None:
-        """Read what is left in the pipe, and close both of its ends."""
-        asyncio.get_running_loop().remove_reader(self._read_fd)
-        self._read()
-        os.close(self._read_fd)
-        os.close(self.write_fd)
-
-    @property
-    def text(self) -> str:
-        """The end of the output."""
-        return self._whole_lines().decode(errors="replace")
-
-    @property
-    def omitted_bytes(self) -> int:
-        """How much was written before `text`."""
-        return self._read_bytes - len(self._whole_lines())
-
-    def _whole_lines(self) -> bytes:
-        """Return the tail without a line that lacks its beginning, since a part of a secret could not be masked."""
-        return self._tail if self._read_bytes == len(self._tail) else self._tail.partition(b"\n")[2]
-
-    def _read(self) -> None:
-        """Read what the pipe has now, and keep only the end of all output so far."""
-        with contextlib.suppress(BlockingIOError):
-            data = os.read(self._read_fd, self._capacity)
-            self._read_bytes += len(data)
-            self._tail = (self._tail + data)[-self._most_bytes :]

@@ -41,7 +41,7 @@ from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.levers.custom_levers import UserFaults
-from nemesis.levers.network_levers import UNIMPAIRED, Impairment, render_deviations
+from nemesis.levers.impairment import UNIMPAIRED, Impairment, render_deviations
 from nemesis.world import LeverError, NodeState, Pair, World
 lazy from lab.stages.operations.members import Members
 

@@ -5,17 +5,8 @@ from pathlib import Path
 import pytest
 
 from checkers.cluster_state.from_history import cluster_history
-from checkers.cluster_state.state import (
-    LEADER,
-    ROWS,
-    ClusterState,
-    Condition,
-    Links,
-    NodeState,
-    Role,
-    isolation_texts,
-    node_table,
-)
+from checkers.cluster_state.state import LEADER, ClusterState, Condition, Links, NodeState, Role, isolation_texts
+from checkers.cluster_state.table import ROWS, node_table
 from checkers.declarations.words import Words
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history

@@ -9,8 +9,8 @@ import pytest
 
 from checkers.facts.run_start import start_of
 from checkers.node_logs.kinds import LINE_CHARS
-from checkers.report.cluster_data import SAME_MAX, log_lines
-from checkers.report.html import describe_run
+from checkers.report.log_lines import SAME_MAX, log_lines
+from checkers.report.run_description import describe_run
 from tests.unit.checkers.story import Story
 
 BEGAN = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
@@ -99,7 +99,7 @@ def test_what_is_said_over_and_over_is_counted(tmp_path: Path) -> None:
 
 
 def test_a_verbose_node_leaves_room_for_the_others_and_for_its_rare_lines(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr("checkers.report.cluster_data.LINES_MAX", 6)
+    monkeypatch.setattr("checkers.report.log_lines.LINES_MAX", 6)
     write(tmp_path, "a/log.jsonl", ours(1, event="tick") * 20 + ours(2, event="elected"))
     write(tmp_path, "b/stderr", f"[7] {BEGAN + timedelta(seconds=4):%Y/%m/%d %H:%M:%S.%f} [WRN] lost quorum\n")
     lines = logged(tmp_path, started=STARTED)

@@ -4,7 +4,7 @@ import asyncio
 import random
 from collections.abc import Mapping, Sequence
 
-from nemesis.levers.network_levers import UNIMPAIRED, ProbeResult
+from nemesis.levers.impairment import UNIMPAIRED, ProbeResult
 from nemesis.world import (
     Canaries,
     Configuration,

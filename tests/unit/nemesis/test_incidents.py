@@ -10,7 +10,7 @@ import pytest
 from nemesis.catalogue import parse
 from nemesis.fault import Action, Record, UnsupportedError, Verified
 from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
-from nemesis.levers.network_levers import ProbeResult
+from nemesis.levers.impairment import ProbeResult
 from nemesis.parsing.shape_parsing import SHAPES
 from nemesis.resources.disk import TROUBLES
 from nemesis.world import LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role

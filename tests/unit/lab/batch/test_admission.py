@@ -14,7 +14,8 @@ from lab.batch.admission import Admission, Demand
 from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
 from lab.batch.suite_cells import Cell, CellRun, expected_demand
 from lab.hosts.kernel.cgroups import Cgroup
-from lab.hosts.processes.node_process import NodeProcess, ThreadWaits
+from lab.hosts.processes.node_process import NodeProcess
+from lab.hosts.processes.thread_waits import ThreadWaits
 from lab.recording.phases import Phase, PhaseMeter, Use, read_phases
 from lab.stages.results.outcome import Outcome
 

@@ -20,7 +20,7 @@ from lab.plan.schedules.search_plans import search_plan
 from lab.plan.shipped_plans import shipped_text
 from lab.plan.topology import topology_of
 from lab.systems import envelope_of
-from lab.systems.rocketmq.product import aging_signs
+from lab.systems.rocketmq.aging_signs import aging_signs
 from tests.unit.lab.batch.played_search import played as played
 from tests.unit.lab.batch.played_search import search as search
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.batch.process import EXTRA_NICENESS, StartPriority
+from lab.batch.start_priority import EXTRA_NICENESS, StartPriority
 from lab.hosts.kernel.netns import is_machine_root
 
 LOWEST = 19
@@ -55,7 +55,7 @@ def test_all_processes_of_a_run_get_their_priority_back(run):
 
 
 def test_a_user_who_could_not_raise_it_again_keeps_the_priority(run, monkeypatch):
-    monkeypatch.setattr("lab.batch.process.is_machine_root", lambda: False)
+    monkeypatch.setattr("lab.batch.start_priority.is_machine_root", lambda: False)
     pid, _ = run
     StartPriority(pid).lower()
     assert niceness(pid) == niceness(0)

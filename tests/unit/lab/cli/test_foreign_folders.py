@@ -11,7 +11,7 @@ from click.testing import CliRunner
 from checkers.facts.replica_dumps import load_replicas
 from checkers.history.builder import load_history
 from checkers.node_logs.reading import Start
-from checkers.report.cluster_data import log_lines
+from checkers.report.log_lines import log_lines
 from lab.batch.ci import run_ci
 from lab.batch.result_file import ResultFile
 from lab.batch.shrinking import FOLDER, shrink

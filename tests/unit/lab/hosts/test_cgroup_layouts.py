@@ -8,9 +8,9 @@ from lab.hosts.cleanup_process import CleanupProcess
 from lab.hosts.kernel import cgroups
 from lab.hosts.kernel.cgroups import Tree, find_tree
 from lab.hosts.manifest import CGROUP
-from lab.hosts.processes import node_process
+from lab.hosts.processes import node_cgroups
 from lab.hosts.processes.limits import Limits
-from lab.hosts.processes.node_process import NodeCgroups
+from lab.hosts.processes.node_cgroups import NodeCgroups
 
 USER = "user.slice/user@1000.service"
 TERMINAL = f"{USER}/app.slice/terminal.scope"
@@ -37,7 +37,7 @@ def test_controllers_count_only_where_this_user_may_use_them(own, writable, expe
 
 
 def test_in_version_2_a_limited_node_stays_in_the_cgroup_that_is_frozen(tmp_path, monkeypatch):
-    monkeypatch.setattr(node_process, "find_tree", lambda: Tree(tmp_path, tmp_path, 2))
+    monkeypatch.setattr(node_cgroups, "find_tree", lambda: Tree(tmp_path, tmp_path, 2))
     lab_cgroups = NodeCgroups(None, with_limits=True)
     lab_cgroups.open()
     frozen = lab_cgroups.for_processes("broker")

@@ -276,7 +276,7 @@ def test_a_cgroup_that_the_machine_refused_is_not_on_record(
 ) -> None:
     """Without root there is none; the record of a lab that ended in order would be "cleaned" by the next one."""
     (tmp_path / "file").touch()
-    monkeypatch.setattr("lab.hosts.processes.node_process.find_root", lambda: tmp_path / "file")
+    monkeypatch.setattr("lab.hosts.processes.node_cgroups.find_root", lambda: tmp_path / "file")
     manifest = Manifest(tmp_path / "run" / "manifest.json", registry=registry)
     nodes = supervisor.Supervisor(cast(Hosts, None), cast(ParentThread, None), manifest=manifest)
     asyncio.run(nodes.stop())

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.hosts.networking import links, reachability
-from nemesis.levers.network_levers import Impairment, render_deviations
+from lab.hosts.networking import link_probes, reachability
+from nemesis.levers.impairment import Impairment, render_deviations
 
 AB = ("a", "b")
 BA = ("b", "a")
@@ -119,31 +119,31 @@ def test_probes_open_in_a_process_with_more_than_1024_descriptors(opened):
 @pytest.fixture
 def few_probes(monkeypatch):
     """Each pair gets 20 probes."""
-    monkeypatch.setattr(links, "PROBES", 1)
-    monkeypatch.setattr(links, "EVENTS", 1)
+    monkeypatch.setattr(link_probes, "PROBES", 1)
+    monkeypatch.setattr(link_probes, "EVENTS", 1)
 
 
 def test_losses_and_duplicates_are_counted_for_their_own_pair(few_probes):
     copies = {AB: iter([1, 1, 1, 0] * 5), BA: iter([2, 1] * 10), AC: iter([0] * 20)}
     lines = {AB: Impairment(loss=0.25), BA: Impairment(duplicate=0.5), AC: Impairment()}
-    results = links.cross(Hosts(lambda pair, payload: [payload] * next(copies[pair])), lines, lines[AB])
+    results = link_probes.cross(Hosts(lambda pair, payload: [payload] * next(copies[pair])), lines, lines[AB])
     counts = {pair: (result.sent, len(result.delays_ms), result.again) for pair, result in results.items()}
     assert counts == {AB: (20, 15, 0), BA: (20, 20, 10), AC: (20, 0, 0)}
 
 
 @pytest.mark.parametrize("meant", [Impairment(loss=0.3), Impairment(duplicate=0.3), Impairment(delay_s=60)], ids=str)
 def test_an_impairment_without_effect_is_not_proven(meant, few_probes):
-    assert render_deviations(meant, list(links.cross(Hosts(), {AB: meant}, meant).values()))
+    assert render_deviations(meant, list(link_probes.cross(Hosts(), {AB: meant}, meant).values()))
 
 
-class ScriptedRun(links._ProbeRun):
+class ScriptedRun(link_probes._ProbeRun):
     """A measurement whose probes arrive only when the test delivers them."""
 
     def __init__(self, stack, lines):
         self.under_way = []
         hosts = Hosts(lambda pair, payload: self.under_way.append((pair, payload)) or [])
         self.sender = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
-        ends = {b: stack.enter_context(links._bound(hosts, b)) for _, b in lines}
+        ends = {b: stack.enter_context(link_probes._bound(hosts, b)) for _, b in lines}
         super().__init__(lines, {"a": stack.enter_context(hosts.socket_in("a", socket.SOCK_DGRAM))}, ends)
 
     def deliver(self, pair):
@@ -161,7 +161,9 @@ def pause_at_each_look_at_the_clock(monkeypatch, meanwhile):
         now[0] += 60
         return now[0]
 
-    monkeypatch.setattr(links, "time", SimpleNamespace(perf_counter=perf_counter, time_ns=links.time.time_ns))
+    monkeypatch.setattr(
+        link_probes, "time", SimpleNamespace(perf_counter=perf_counter, time_ns=link_probes.time.time_ns)
+    )
 
 
 def test_probes_that_arrive_during_a_pause_of_the_lab_are_not_lost(monkeypatch):

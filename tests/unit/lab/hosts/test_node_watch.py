@@ -6,7 +6,7 @@ import os
 import pytest
 
 from lab.hosts.processes.log_tails import LINE_MOST, LOOK_EVERY, LogTails
-from lab.stages.tested_cluster.roles import ReplicaProgress
+from lab.stages.tested_cluster.replica_progress import ReplicaProgress
 from lab.systems.interface.contract import View
 from lab.systems.rocketmq.cluster import RocketMQ
 from nemesis.world import Lag

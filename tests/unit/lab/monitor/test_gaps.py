@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from benches.simulated_cluster import SimulatedCluster, consumption, runtime
-from lab.monitor import cluster_monitor
+from lab.monitor import master_details, replica_comparison
 from lab.monitor.cluster_history import ClusterHistory
 from lab.monitor.cluster_monitor import ClusterMonitor
 from lab.monitor.metrics import families
@@ -17,7 +17,7 @@ from lab.monitor.rendering import name_servers_line
 from lab.monitor.rules import conditions
 from lab.monitor.settings import Limits, Settings
 from lab.plan.duration import Duration
-from nodes.broker.admin import admin_groups
+from nodes.broker.admin import group_progress
 from nodes.remoting.codes import RequestCode, ResponseCode
 from tests.unit.lab.monitor.snapshots import A, B, broker, left, rules_of, server, snapshot
 from tests.unit.lab.monitor.watched_cluster import watched
@@ -35,9 +35,9 @@ async def polled(client, *nodes):
 @pytest.mark.parametrize("obstacle", ["none", "many offsets", "a small frame"])
 def test_every_backlog_of_a_real_broker_is_seen(tmp_path, monkeypatch, obstacle):
     if obstacle == "many offsets":
-        monkeypatch.setattr(cluster_monitor, "OFFSETS_IN_ONE_ANSWER", 5)
+        monkeypatch.setattr(master_details, "OFFSETS_IN_ONE_ANSWER", 5)
     if obstacle == "a small frame":
-        monkeypatch.setattr(admin_groups, "FRAME_MAX", 100)
+        monkeypatch.setattr(group_progress, "FRAME_MAX", 100)
 
     async def story():
         client = ReadOnlyClient(60)
@@ -47,7 +47,7 @@ def test_every_backlog_of_a_real_broker_is_seen(tmp_path, monkeypatch, obstacle)
                     await node.send(b"m", topic)
                 for number in range(9):
                     node.broker.core.tables.offsets.commit(f"g{number}", topic, 0, number)
-            answer = await cluster_monitor.poll_details(client, (), await polled(client, node))
+            answer = await master_details.poll_details(client, (), await polled(client, node))
         await client.close()
         return answer, client.asked
 
@@ -137,7 +137,7 @@ def test_answer_times_of_name_servers_are_told_and_a_slow_one_is_an_alert():
     ],
 )
 def test_a_replica_is_compared_with_its_master(monkeypatch, at_replica, log_end, expected):
-    monkeypatch.setattr(cluster_monitor, "SETTLE_S", 0.0)
+    monkeypatch.setattr(replica_comparison, "SETTLE_S", 0.0)
 
     async def story(cluster, monitor):
         cluster.queue_ends = {0: (10, 500), 1: at_replica}
@@ -151,14 +151,14 @@ def test_a_replica_is_compared_with_its_master(monkeypatch, at_replica, log_end,
 
 @pytest.mark.slow
 def test_a_real_slave_does_not_differ_while_messages_arrive(tmp_path, monkeypatch):
-    monkeypatch.setattr(cluster_monitor, "SETTLE_S", 0.2)
+    monkeypatch.setattr(replica_comparison, "SETTLE_S", 0.2)
 
     async def story():
         client = ReadOnlyClient(60)
         async with pair(tmp_path) as (master, slave):
             await master.send(b"m")
             comparing = asyncio.create_task(
-                cluster_monitor.compare_replicas(client, await polled(client, master, slave))
+                replica_comparison.compare_replicas(client, await polled(client, master, slave))
             )
             while not comparing.done():
                 await master.send(b"m")

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from lab.plan.mistakes import Place
 from lab.plan.shipped_plans import SHIPPED
-from lab.plan.toml_reader import lines_of
+from lab.plan.toml_positions import lines_of
 
 HARD = '''# nothing here
 a = 1 # one

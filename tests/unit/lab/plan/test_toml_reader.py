@@ -7,7 +7,8 @@ import pytest
 from lab.errors import PlanError
 from lab.plan.mistakes import refusal
 from lab.plan.planfile import read_plan
-from lab.plan.toml_reader import BYTES_MAX, source_of
+from lab.plan.toml_reader import BYTES_MAX
+from lab.plan.toml_repairs import source_of
 
 TEXT = 'name = "分区"\n[load]\nrate = 300 # 每秒\n'
 TABLES = {"name": "分区", "load": {"rate": 300}}

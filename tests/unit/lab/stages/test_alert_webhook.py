@@ -8,7 +8,7 @@ import urllib.request
 
 import pytest
 
-from lab.stages.observing.monitoring_process import alerts_in, message_in, serve_posts
+from lab.stages.observing.alert_webhook import alerts_in, message_in, serve_posts
 
 PAST, TO_COME = "2026-01-02T03:04:05.678Z", "9998-01-02T03:04:05.678Z"
 """Prometheus sets the end of an active alert to the time until which it is valid without another message."""

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from checkers.facts.faults.changed_settings import CHANGED_SETTINGS, Safeguard
 from checkers.judging.judgement import judge
 from lab.plan.planfile import build_plan
-from lab.stages.observing.observers import SettingsWatch, dropped_safeguards
+from lab.stages.observing.settings_watch import SettingsWatch, dropped_safeguards
 from nemesis.world import NodeState
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
 

@@ -8,8 +8,9 @@ from collections.abc import Callable
 
 import psutil
 
-from lab.load.workers.pool import ProcessTree
-from lab.recording.journal import Journal, end_as_unknown, read_remains
+from lab.load.workers.process_tree import ProcessTree
+from lab.recording.journal import Journal
+from lab.recording.killed_journal import end_as_unknown, read_remains
 from lab.recording.merge import read_journal
 
 PARENT = "import subprocess; c = subprocess.Popen(['sleep', '600'], start_new_session=True); print(c.pid); c.wait()"

@@ -9,8 +9,8 @@ import pytest
 
 from lab.load.workloads import draining
 from lab.load.workloads.client_process import Batch, ClientProcess, ReadProgress, Sentinel
-from lab.load.workloads.clients import log_loop
 from lab.load.workloads.load_clock import LoadClock
+from lab.load.workloads.log_workload import log_loop
 from lab.load.workloads.outcomes import Completion
 from lab.plan.schedules.operations import Op
 from lab.plan.topology import Queue

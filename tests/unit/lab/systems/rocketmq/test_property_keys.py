@@ -15,7 +15,7 @@ from checkers.results.verdict import Validity
 from lab.errors import PlanError
 from lab.plan.plan import ClusterTable, Plan
 from lab.plan.planfile import build_plan
-from lab.plan.toml_reader import source_of
+from lab.plan.toml_repairs import source_of
 from lab.recording.journal import Journal
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables, refuse_mistakes
 from lab.stages.journaling.lab_journal import LabJournal
