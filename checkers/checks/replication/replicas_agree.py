@@ -9,6 +9,7 @@ only list their messages are compared by `compare_messages`.
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cache
 from itertools import combinations, pairwise
 from typing import Any, Final, NamedTuple
@@ -19,7 +20,6 @@ import numpy.typing as npt
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused, store_losses
 from checkers.checks.replication.leader_acknowledgements import sends_with_level
-from checkers.checks.replication.log_pairs import compare_logs
 from checkers.checks.replication.replicas_match_clients import (
     compare_messages,
     had_become_equal,
@@ -28,7 +28,6 @@ from checkers.checks.replication.replicas_match_clients import (
     report_misplaced,
     report_unheld,
 )
-from checkers.checks.replication.single_log import judge_dump, record_text, report_in_dumps
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.drain import group_scopes
@@ -40,10 +39,11 @@ from checkers.facts.queues.transactions import lists_only_committed
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.spans import RunningMaximum
 from checkers.facts.text import names_text, value_text
-from checkers.history.columns import Int, Mask, mask_of
+from checkers.history.columns import Int, Mask, equals_next, mask_of
 from checkers.history.meta import GroupMeta
 from checkers.results.excuses import Excuse, ExcuseKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
+from checkers.text.formatting import term_text
 
 NAME: Final = CheckCode.REPLICAS_AGREE
 TITLE: Final = "replicas agree"
@@ -496,3 +496,440 @@ def _fault_target_names(facts: Facts, group: str) -> tuple[str, ...]:
     meta = facts.history.meta.groups.get(group)
     joined = [voter for change in facts.observed.memberships if change.group == group for voter in change.voters]
     return (*(meta.nodes if meta else ()), *joined, group)
+
+
+# --- Compares the logs of two replicas record by record.
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _LogPair:
+    """The logs of two replicas from the offset `begin` on, before which one of them is trimmed.
+
+    `left_rows` and `right_rows` are their records from there on, of which the first `equal_count` are equal.
+    """
+
+    left: Dump
+    right: Dump
+    begin: int
+    left_rows: Int
+    right_rows: Int
+    equal_count: int
+
+    @property
+    def name(self) -> str:
+        """The two replicas as findings name them, such as "n1 and n2 of broker-a"."""
+        return f"{self.left.node} and {self.right.node} of {self.left.group}"
+
+    @property
+    def equal_until(self) -> int:
+        """Return the offset up to which both logs are equal."""
+        if not self.equal_count:
+            return self.begin
+        last_equal_row = self.left_rows[self.equal_count - 1]  # in the left dump
+        return int(self.left.offset[last_equal_row] + self.left.size[last_equal_row])
+
+    @property
+    def committed_until(self) -> int:
+        """Return the offset up to which both replicas report the log as committed. If a replica reports no commit
+        offset, the first compared offset (`begin`) is used for it."""
+        return min(self.begin if dump.commit is None else dump.commit for dump in (self.left, self.right))
+
+    @property
+    def first_difference(self) -> tuple[int, int] | None:
+        """Return the offsets of the first two records that differ; None if one log is a prefix of the other."""
+        if self.equal_count in (len(self.left_rows), len(self.right_rows)):
+            return None
+        left_row = self.left_rows[self.equal_count]
+        right_row = self.right_rows[self.equal_count]
+        return int(self.left.offset[left_row]), int(self.right.offset[right_row])
+
+    def report(self, findings: Findings, kind: str, severity: Severity, text: str, *offsets: int) -> None:
+        """Add a finding whose evidence is both dumps."""
+        report_in_dumps(findings, kind, severity, text, self.left.group, offsets, self.left, self.right)
+
+
+def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
+    """Report every difference between two replicas' logs, and return a table row that says how far they agree."""
+    pair = _align_logs(facts, left, right)
+    _compare_epochs(facts, pair, findings)
+    _check_log_matching(facts, pair, findings)
+    _report_committed_divergence(facts, pair, findings)
+    if pair.first_difference is not None:  # the offset of the first differing record in each log
+        _report_different_tails(facts, pair, min(pair.first_difference), findings)
+    elif len(pair.left_rows) != len(pair.right_rows):  # one log is a prefix of the other
+        _report_missing_tail(facts, pair, findings)
+    return {
+        "nodes": [left.node, right.node],
+        "agreed records": pair.equal_count,
+        "agreed to": pair.equal_until,
+        "ends": [left.end, right.end],
+        "committed": pair.committed_until,
+    }
+
+
+def _align_logs(facts: Facts, left: Dump, right: Dump) -> _LogPair:
+    """Align two logs at the first offset that both retain, and count their equal records from there on."""
+    begin = max(left.begin, right.begin)
+    left_rows = np.flatnonzero(left.offset >= begin)
+    right_rows = np.flatnonzero(right.offset >= begin)
+    common = min(len(left_rows), len(right_rows))
+    in_left = left_rows[:common]
+    in_right = right_rows[:common]
+    is_equal = left.offset[in_left] == right.offset[in_right]
+    is_equal &= _same_contents(left, right, in_left, in_right)
+    is_equal &= _same_terms(facts, left, right, left.epoch[in_left], right.epoch[in_right])
+    equal_count = common if is_equal.all() else int(np.argmin(is_equal))
+    return _LogPair(left, right, begin, left_rows, right_rows, equal_count)
+
+
+def _same_contents(left: Dump, right: Dump, in_left: Int, in_right: Int) -> Mask:
+    """Mark the pairs of records that have the same size and digest."""
+    same: Mask = (left.size[in_left] == right.size[in_right]) & (left.digest[in_left] == right.digest[in_right])
+    return same
+
+
+def _term_ids(dump: Dump) -> dict[int, str]:
+    """Return {number of a term (epoch): its unique id} from a replica's table of epochs."""
+    return {epoch.number: epoch.id for epoch in dump.epochs}
+
+
+def _same_terms(facts: Facts, left: Dump, right: Dump, left_terms: Int, right_terms: Int) -> Mask:
+    """Mark the pairs of records, one from each log, that were written in the same term."""
+    same_number: Mask = left_terms == right_terms
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if is_raft:  # there the number alone identifies a term
+        return same_number
+    same_term: Mask = same_number & ~np.isin(left_terms, _reused_term_numbers(left, right))
+    return same_term
+
+
+def _reused_term_numbers(left: Dump, right: Dump) -> list[int]:
+    """Return the numbers that two replicas use for different terms, as the unique id of each term shows."""
+    left_ids = _term_ids(left)
+    right_ids = _term_ids(right)
+    return [number for number in left_ids.keys() & right_ids.keys() if left_ids[number] != right_ids[number]]
+
+
+def _compare_epochs(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report each epoch (term) for which two replicas have different start offsets or different ids."""
+    right_by_number = {epoch.number: epoch for epoch in pair.right.epochs}
+    for left in pair.left.epochs:
+        right = right_by_number.get(left.number)
+        if right is not None and _epochs_conflict(facts, left, right, trimmed_until=pair.begin):
+            text = f"{pair.name} know epoch {term_text(left.number)} {_epoch_text(left)} and {_epoch_text(right)}"
+            pair.report(findings, "term-table-mismatch", Severity.VIOLATION, text, left.start, right.start)
+
+
+def _epochs_conflict(facts: Facts, left: Epoch, right: Epoch, trimmed_until: int) -> bool:
+    """Tell whether two replicas disagree on the start offset or the id of one leader epoch. They are not compared if
+    both starts lie in the part of the log that was deleted (up to `trimmed_until`)."""
+    if trimmed_until > 0 and max(left.start, right.start) <= trimmed_until:
+        return False
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if is_raft and not (left.id and right.id):  # the id is the leader, which a member need not know for an old term
+        return left.start != right.start
+    return left.start != right.start or left.id != right.id
+
+
+def _epoch_text(epoch: Epoch) -> str:
+    """Describe a leader epoch as "as <unique id> from <start offset>", without the id if that is unknown."""
+    return f"as {epoch.id} from {epoch.start}" if epoch.id else f"from {epoch.start}"
+
+
+def _check_log_matching(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Check Raft's log matching: records of the same offset and term must be equal, and so must all before them."""
+    left = pair.left
+    right = pair.right
+    offsets, left_rows, right_rows = _shared_offsets(pair)
+    same_term = _same_terms(facts, left, right, left_terms=left.epoch[left_rows], right_terms=right.epoch[right_rows])
+    same_content = _same_contents(left, right, left_rows, right_rows)
+    _report_different_records(pair, left_rows[same_term & ~same_content], findings)
+    # No matching record may lie after the first difference of the logs.
+    _report_match_after_difference(pair, offsets[same_term & same_content], findings)
+
+
+def _report_different_records(pair: _LogPair, left_rows: Int, findings: Findings) -> None:
+    """Report records of the left log for which the right log has another content at the same offset and epoch."""
+    for row in left_rows[: kept_per_type()].tolist():
+        offset = int(pair.left.offset[row])
+        text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(pair.left.epoch[row]))}"
+        pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
+    findings.count_beyond_kept("matching-violation", Severity.VIOLATION, total=len(left_rows))
+
+
+def _report_match_after_difference(pair: _LogPair, equal_offsets: Int, findings: Findings) -> None:
+    """Report two logs that have an equal record after a differing one, which Raft's log matching rules out."""
+    if pair.first_difference is None:
+        return
+    differs_at = min(pair.first_difference)  # it has one offset for each log
+    equal_later = equal_offsets[equal_offsets > differs_at]
+    if len(equal_later):
+        equal_at = int(equal_later[0])
+        text = f"{pair.name} hold the same record at {equal_at}, but differ before it at {differs_at}"
+        pair.report(findings, "prefix-violation", Severity.VIOLATION, text, differs_at, equal_at)
+        findings.more("prefix-violation", Severity.VIOLATION, len(equal_later) - 1)  # the others are only counted
+
+
+def _shared_offsets(pair: _LogPair) -> tuple[Int, Int, Int]:
+    """Return the offsets at which both logs have a record, and the rows of those records in each dump."""
+    left_offsets = pair.left.offset[pair.left_rows]
+    right_offsets = pair.right.offset[pair.right_rows]
+    offsets, in_left, in_right = np.intersect1d(left_offsets, right_offsets, assume_unique=True, return_indices=True)
+    return offsets, pair.left_rows[in_left], pair.right_rows[in_right]
+
+
+def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report two logs that disagree below the offset that both replicas report as committed. Either one log ends too
+    early, or their records differ."""
+    text = f"{pair.name} both call the log confirmed up to {pair.committed_until}"
+    differing_offsets = pair.first_difference
+    if differing_offsets is None and _lacks_committed_records(pair):
+        text += f", but agree on records only up to {pair.equal_until}"
+        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, pair.equal_until, pair.committed_until)
+    elif differing_offsets is not None and min(differing_offsets) < pair.committed_until:
+        text += f" and differ before: {_first_difference_text(facts, pair)}"
+        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, *differing_offsets)
+
+
+def _lacks_committed_records(pair: _LogPair) -> bool:
+    """Tell whether the shorter log lacks records that both replicas call committed; False if a dump is unusable.
+
+    One log must be a prefix of the other, so that `equal_until` is where the shorter one ends.
+    """
+    are_usable = pair.left.problem is None and pair.right.problem is None
+    one_reaches_commit = max(pair.left.end, pair.right.end) >= pair.committed_until
+    return are_usable and one_reaches_commit and pair.equal_until < pair.committed_until
+
+
+def _first_difference_text(facts: Facts, pair: _LogPair) -> str:
+    """Name the first record of each log after those that are equal."""
+    left_record = record_text(facts, pair.left, int(pair.left_rows[pair.equal_count]))
+    right_record = record_text(facts, pair.right, int(pair.right_rows[pair.equal_count]))
+    return f"{left_record} on {pair.left.node}, {right_record} on {pair.right.node}"
+
+
+def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings: Findings) -> None:
+    """Report two logs that differ from an offset on. It is a violation if the replicas had caught up with each other
+    before their logs were read, and otherwise undecided."""
+    if had_become_equal(facts, pair.left.group):
+        severity = Severity.VIOLATION
+        ending = ", although the cluster had settled"
+    else:
+        severity = Severity.UNDECIDED
+        ending = "; the cluster had not settled when they were read"
+    pair.report(findings, "unreconciled-tail", severity, f"{pair.name} differ from {offset} on{ending}", offset)
+
+
+def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report a replica whose log is only a prefix of the other's.
+
+    Every replica must have the log up to the lab's last end-of-queue marker; later records may still be in transit. The
+    finding is undecided without a marker, with an unusable dump, or if the replicas were never seen to catch up.
+    """
+    if len(pair.left_rows) > len(pair.right_rows):
+        longer = pair.left
+        shorter = pair.right
+        first_missing_row = pair.left_rows[pair.equal_count]
+    else:
+        longer = pair.right
+        shorter = pair.left
+        first_missing_row = pair.right_rows[pair.equal_count]
+    missing_offset = int(longer.offset[first_missing_row])
+    end_marker_offset = last_end_marker_offset(facts, longer)
+    has_end_marker = end_marker_offset >= 0
+    is_conclusive = has_end_marker and shorter.problem is None and had_become_equal(facts, pair.left.group)
+    if not is_conclusive:
+        severity = Severity.UNDECIDED
+    elif missing_offset > end_marker_offset:
+        severity = Severity.NOTE
+    else:
+        severity = Severity.VIOLATION
+    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {missing_offset} on"
+    pair.report(findings, "unreconciled-tail", severity, text, missing_offset)
+
+
+# --- Is the log of one replica consistent in itself: its records, its epochs and its queue index?
+
+
+def report_in_dumps(
+    findings: Findings, kind: str, severity: Severity, text: str, scope: str, offsets: tuple[int, ...], *dumps: Dump
+) -> None:
+    """Add a finding whose evidence is these dumps."""
+    ops = tuple(dump.index for dump in dumps)
+    findings.found(Anomaly(kind, severity, text, scope=scope, offsets=offsets, ops=ops, core=ops))
+
+
+def record_text(facts: Facts, dump: Dump, row: int) -> str:
+    """Return a record of a dump as "value (offset 96, epoch 2)"."""
+    value = int(dump.value[row])
+    name = value_text(facts.history, value) if value >= 0 else "another record"
+    return f"{name} (offset {int(dump.offset[row])}, epoch {term_text(int(dump.epoch[row]))})"
+
+
+def judge_dump(facts: Facts, dump: Dump, findings: Findings) -> None:
+    """Judge one dump by itself: gaps, checksums, its commit position, its epochs and its queue index."""
+    replica = f"{dump.group}/{dump.node}"
+    if dump.commit is not None and dump.commit > dump.end:
+        text = f"{replica} calls {dump.commit} confirmed, but its log ends at {dump.end}"
+        report_in_dumps(findings, "commit-beyond-end", Severity.VIOLATION, text, replica, (dump.commit, dump.end), dump)
+    if dump.problem is None:  # gaps in an unusable dump prove nothing
+        _report_holes(dump, replica, findings)
+    _report_bad_checksums(dump, replica, findings)
+    _report_unordered_epochs(facts, dump, replica, findings)
+    _report_wrong_epochs(facts, dump, replica, findings)
+    needs_index_by_record = _must_be_indexed(facts, dump)
+    _report_unindexed(facts, dump, needs_index_by_record, replica, findings)
+    _report_duplicate_queue_offsets(facts, dump, needs_index_by_record, replica, findings)
+
+
+def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
+    """Report each place in a log where a record, or the end of the log, does not directly follow the record before."""
+    actual = np.concatenate([dump.offset, [dump.end]])
+    expected = np.concatenate([[dump.begin], dump.offset + dump.size])
+    holes = np.flatnonzero(actual != expected)
+    for row in holes[: kept_per_type()].tolist():
+        offsets = (int(expected[row]), int(actual[row]))
+        text = f"{replica}: after offset {offsets[0]} the next record stands at {offsets[1]}"
+        report_in_dumps(findings, "hole", Severity.VIOLATION, text, replica, offsets, dump)
+    findings.count_beyond_kept("hole", Severity.VIOLATION, total=len(holes))
+
+
+def _report_bad_checksums(dump: Dump, replica: str, findings: Findings) -> None:
+    """Report the first records that do not match their checksums, and count the others."""
+    damaged = np.flatnonzero(dump.checksum == 0)  # the column has the result of the comparison
+    for offset in dump.offset[damaged[: kept_per_type()]].tolist():
+        text = f"{replica}: the checksum of the record at {offset} does not hold"
+        report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (offset,), dump)
+    findings.count_beyond_kept("bad-checksum", Severity.VIOLATION, total=len(damaged))
+
+
+def _report_unordered_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
+    """Report entries in a replica's table of epochs whose numbers or start offsets are out of order."""
+    # In a Raft group no term is empty, since each begins with a record of its leader.
+    least_length = 1 if facts.history.meta.abilities.commits_by_majority else 0
+    for before, after in pairwise(dump.epochs):
+        if after.number <= before.number or after.start < before.start + least_length:
+            text = f"{replica}: epoch {term_text(after.number)} from {after.start} follows epoch "
+            text += f"{term_text(before.number)} from {before.start}"
+            report_in_dumps(
+                findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (before.start, after.start), dump
+            )
+
+
+def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
+    """Report records that carry another epoch than the replica's table of epochs gives for their offset."""
+    if not dump.epochs or not len(dump):
+        return
+    expected = _expected_epochs(facts, dump)
+    mismatches = np.flatnonzero(expected != dump.epoch)
+    for row in mismatches[: kept_per_type()].tolist():
+        _report_wrong_epoch(dump, row, int(expected[row]), replica, findings)
+    findings.count_beyond_kept("term-table-mismatch", Severity.VIOLATION, total=len(mismatches))
+
+
+def _expected_epochs(facts: Facts, dump: Dump) -> Int:
+    """Return for each record the epoch that the replica's table (`dump.epochs`) gives for its offset."""
+    starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
+    starts = np.maximum.accumulate(starts)  # a damaged table may be unsorted, and a search in it undefined
+    numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
+    table_row = np.searchsorted(starts, dump.offset, side="right") - 1  # negative before the table's first entry
+    is_whole_raft_log = facts.history.meta.abilities.commits_by_majority and dump.begin == 0
+    # In an untrimmed Raft log no record may precede the table, so -1 is expected. Other logs may have any epoch there.
+    before_table = np.full(len(dump), -1) if is_whole_raft_log else dump.epoch
+    return np.where(table_row >= 0, numbers[table_row], before_table)
+
+
+def _report_wrong_epoch(dump: Dump, row: int, expected: int, replica: str, findings: Findings) -> None:
+    """Report one record that carries another epoch than the expected one."""
+    offset = int(dump.offset[row])
+    text = f"{replica}: the record at {offset} carries epoch {term_text(int(dump.epoch[row]))}, "
+    text += f"its table says {term_text(expected)}"
+    report_in_dumps(findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (offset,), dump)
+
+
+def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records that a queue's index must point to: those with a queue, unless a command has deleted them."""
+    deleting_command_by_message = facts.retention.by_commands.command  # negative if there is none
+    deleted_messages = np.flatnonzero(deleting_command_by_message >= 0)
+    has_queue = dump.queue >= 0
+    marked: Mask = has_queue & ~np.isin(dump.value, deleted_messages)
+    return marked
+
+
+def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
+    """Report log records that are missing from their queue's index. If the broker may still index a record later, the
+    finding is undecided, unless the record came after the lab's last end-of-queue marker."""
+    _doubt_unknown_indexing(dump, replica, findings)
+    is_missing = must_be_indexed & (dump.indexed == 0)  # 1 is indexed, and negative is unknown
+    is_overdue = _indexing_is_due(facts, dump)
+    _report_index_misses(facts, dump, np.flatnonzero(is_missing & is_overdue), Severity.VIOLATION, findings)
+    is_open = is_missing & ~is_overdue & ~_may_be_in_transit(facts, dump)
+    _report_index_misses(facts, dump, np.flatnonzero(is_open), Severity.UNDECIDED, findings)
+
+
+def _may_be_in_transit(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records that follow the last end-of-queue marker in a group whose replicas had caught up. A broker
+    writes them by itself, such as a consumer's retries, and a replica may even lack them."""
+    end_marker_offset = last_end_marker_offset(facts, dump)
+    is_conclusive = end_marker_offset >= 0 and dump.commit is not None and had_become_equal(facts, dump.group)
+    return (dump.offset > end_marker_offset) & is_conclusive
+
+
+def last_end_marker_offset(facts: Facts, dump: Dump) -> int:
+    """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
+    the lab marks the end of a queue for its final read."""
+    sends = facts.history.sends
+    sentinels = sends.value[(sends.sentinel == 1) & facts.is_acknowledged_by_send]
+    rows = np.flatnonzero(np.isin(dump.value, sentinels))
+    return int(dump.offset[rows[-1]]) if len(rows) else -1
+
+
+def _doubt_unknown_indexing(dump: Dump, replica: str, findings: Findings) -> None:
+    """Make the check undecided if a dump does not tell for every record of a queue whether it is indexed."""
+    is_unknown = dump.indexed < 0
+    has_queue = dump.queue >= 0
+    if count := int(np.count_nonzero(is_unknown & has_queue)):
+        findings.doubt(f"{replica}: {count} records do not tell whether their queue's index points to them")
+
+
+def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records of a log dump that must already be in their queue's index: normally the committed ones. In a
+    group without Raft whose replicas have caught up (`had_become_equal`), all records must be."""
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if not is_raft and had_become_equal(facts, dump.group):
+        return np.ones(len(dump), dtype=bool)
+    committed_until = dump.commit if dump.commit is not None else -1
+    return dump.offset < committed_until
+
+
+def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity, findings: Findings) -> None:
+    """Report records (`rows` of a log dump) that their queue's index does not point at. The first `kept_per_type` get a
+    finding each, and the rest are only counted."""
+    replica = f"{dump.group}/{dump.node}"
+    for row in rows[: kept_per_type()].tolist():
+        offset = int(dump.offset[row])
+        text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
+        report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
+    findings.count_beyond_kept("index-mismatch", severity, total=len(rows))
+
+
+def _report_duplicate_queue_offsets(
+    facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings
+) -> None:
+    """Report two records of a replica's log that have the same queue and `queue_offset`. A record's `offset` is its
+    place in the log, which all queues share."""
+    rows = np.flatnonzero(must_be_indexed & (dump.queue_offset >= 0))
+    # Sorting by queue, then queue offset, then log offset makes such records neighbours.
+    rows = rows[np.lexsort((dump.offset[rows], dump.queue_offset[rows], dump.queue[rows]))]
+    same_as_next = np.flatnonzero(equals_next(dump.queue[rows]) & equals_next(dump.queue_offset[rows]))
+    for index in same_as_next[: kept_per_type()].tolist():
+        first, second = dump.offset[rows[index : index + 2]].tolist()
+        entry = _index_entry_text(facts, dump, int(rows[index]))
+        text = f"{replica}: the records at {first} and {second} both claim {entry}"
+        report_in_dumps(findings, "index-mismatch", Severity.VIOLATION, text, replica, (first, second), dump)
+    findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(same_as_next))
+
+
+def _index_entry_text(facts: Facts, dump: Dump, row: int) -> str:
+    """Name the entry of a queue's index that belongs to a log record, such as "entry 7 of lab/broker-a/0"."""
+    return f"entry {int(dump.queue_offset[row])} of {facts.queue_name(int(dump.queue[row]))}"
