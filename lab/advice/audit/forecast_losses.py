@@ -1,4 +1,5 @@
-"""Makes each forecast loss by one kill, pause or cut an error, so that the exit code follows from the findings."""
+"""The audit's rule forecast-loss: an error if the settings let a single kill, pause or partition lose messages, and no
+other error names the cause. So the audit never predicts such a loss and exits with 0."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

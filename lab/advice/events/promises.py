@@ -1,4 +1,5 @@
-"""Whether the claims of a cluster promise that an event loses nothing, and why."""
+"""For each event of an assessment, such as the kill of a leader: do the cluster's settings guarantee that no
+acknowledged message is lost, and why?"""
 
 from collections.abc import Callable
 from dataclasses import dataclass

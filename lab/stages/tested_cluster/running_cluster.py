@@ -1,5 +1,5 @@
-"""The parts of a running cluster that are needed to ask its nodes for their roles, or to change it as an operator
-would."""
+"""The protocol `RunningCluster`: what the code that polls roles or restarts nodes needs of a `TestCluster`. With it,
+that code does not import the cluster, and tests can pass a fake."""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol

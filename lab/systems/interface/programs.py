@@ -1,4 +1,5 @@
-"""What a system tells about users' own programs: how they connect, and what their connections show."""
+"""What a system file returns for tests of users' applications: a `ProgramGuide` says how an application connects, and a
+`Habit` is something that its client was seen to do, such as sending without waiting for an acknowledgement."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -37,19 +38,17 @@ class ProgramGuide:
 
 @dataclass(frozen=True, slots=True)
 class Habit:
-    """Something that a program did on one connection.
+    """An observed behaviour of a program's client on one connection.
 
-    It explains lost messages ("sends") or messages that nobody handled ("receives"). With "creates", the program tried
-    to create `topic`, and the server refused that because of a topic that exists.
-
-    Three kinds decide whether a key that the lab does not find is lost. With "removes", the program has taken messages
-    out of `topic`. With "bypasses", it has sent them to a place that need not lead to any topic; that counts for an
-    empty topic, unless another habit shows that a program "reaches" it. Their texts are clauses, without a full stop.
-
-    "commits" and "starts" replace the guide's `late_acknowledgement` and `early_start` by the options of the library
-    that the connection names.
-
+    With "sends" or "receives", `text` explains why messages were lost, or why nobody handled them.
+    With "creates", the server has refused to create `topic`, because of a topic that exists.
     With "joins", the program reads `topic` as a member of the consumer group whose name is `text`.
+    With "commits" or "starts", `text` replaces the guide's `late_acknowledgement` or `early_start` for its library.
+
+    Three kinds decide whether a key that the lab does not find is lost; their `text` is a clause without a full stop.
+    With "removes", the program has taken messages out of `topic`.
+    With "bypasses", it has sent messages to a place that need not lead to any topic, which counts for an empty topic.
+    With "reaches", it has sent messages that do lead to `topic`, which overrules "bypasses".
     """
 
     kind: HabitKind  # one of the words in quotes above

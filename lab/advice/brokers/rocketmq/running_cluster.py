@@ -1,4 +1,4 @@
-"""Reads the topology of a running cluster, with the read-only client of the monitoring.
+"""Asks a live RocketMQ cluster, for the audit, which brokers it has and with which settings they run. It only reads.
 
 What can be asked is not taken from the settings: who is a member of a DLedger group today, and whether replicas copy.
 """

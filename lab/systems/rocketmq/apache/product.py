@@ -1,4 +1,4 @@
-"""The releases of Apache RocketMQ as a product."""
+"""Checks a plan against the release of Apache RocketMQ that it names, and builds the cluster that runs this release."""
 
 import dataclasses
 from collections.abc import Callable, Iterable, Iterator, Sequence

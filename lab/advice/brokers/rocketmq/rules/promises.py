@@ -1,4 +1,4 @@
-"""Rules about masters whose SEND_OK means less than it says. Pure."""
+"""Audit rules for RocketMQ's masters that answer SEND_OK before a message is replicated or on disk. Pure."""
 
 from collections.abc import Iterator
 from typing import Final
