@@ -25,10 +25,11 @@ SEND: Final = (
 )
 """The commands that store data, unless their key is one in which Celery or RQ keeps track of its jobs."""
 EARLY: Final = "read a stream from the id 0, and not from $"
-LATE: Final = (
-    "from a list, take jobs with BLMOVE, call LREM after the handling, and return the jobs of dead workers; from a "
-    "stream, read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
+LATE_FROM_LIST: Final = "take jobs with BLMOVE, call LREM after the handling, and return the jobs of dead workers"
+LATE_FROM_STREAM: Final = (
+    "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
 )
+LATE: Final = f"from a list, {LATE_FROM_LIST}; from a stream, {LATE_FROM_STREAM}"
 
 
 def guide(
@@ -67,6 +68,8 @@ def habits(sent: bytes, *, has_replicas: bool) -> Iterator[Habit]:
             yield Habit("receives", f"A program took messages with {name.decode()}, which removes them at once.")
         elif name == b"XREADGROUP" and b"NOACK" in map(bytes.upper, words):
             yield Habit("receives", "A program read with NOACK, so no message is delivered a second time.")
+        elif name == b"XREADGROUP":
+            yield Habit("commits", LATE_FROM_STREAM)
 
 
 def _groups(commands: Sequence[tuple[bytes, list[bytes]]]) -> Iterator[Habit]:

@@ -103,6 +103,7 @@ CASES = [
     ("valkey", resp("xadd orders * o order-1", "xadd orders * o order-2"), "sends", "without WAIT"),
     ("valkey", resp("XADD orders * o order-1", "WAIT 1 0", "XADD orders * o order-2"), "", ""),
     ("valkey", resp("XREADGROUP GROUP a b NOACK STREAMS orders >"), "receives", "NOACK"),
+    ("valkey", resp(*["XREADGROUP GROUP a b STREAMS orders >"] * 2), "commits", "call XACK"),
     ("kafka", produce(1, 7), "sends", "acks=1"),
     ("kafka", produce(0, 11), "sends", "acks=0"),
     ("kafka", produce(-1, 7), "", ""),
