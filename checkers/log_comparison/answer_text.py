@@ -120,10 +120,12 @@ def render_coverage(comparison: LogComparison, sent: LogTable, seen: LogTable) -
             yield f"each broker has its own queues; with only one broker, pass --partition {sent.columns.partition[0]}"
     if comparison.disordered:
         yield f"{comparison.disordered} missing messages are near others that are out of order, and may be so too"
+    if comparison.between_files:
+        yield f"{comparison.between_files} missing messages lie where files were joined, and may be in another file"
     if comparison.lost and comparison.lost_unplaced:
         yield (
-            f"{sent.log.name} does not name the partition; the logs are in order and have one gap, so they count as "
-            "one partition. If there are several, check that the consumer has no backlog"
+            f"{sent.log.name} does not name the partition; the logs are in order and lack only one message, so they "
+            "count as one partition. If there are several, check that the consumer has no backlog"
         )
     if comparison.lost and comparison.lost_before_log:
         yield (

@@ -58,6 +58,8 @@ class LogComparison:
     """How many messages are in flight, and the producer's log does not name their partition."""
     disordered: int = 0
     """How many are in flight although later ones were seen, since their partition is out of order."""
+    between_files: int = 0
+    """How many are in flight because the earlier and the later message are in different files of the consumer's log."""
     lost_unplaced: int = 0
     """How many are lost on the assumption that logs without partitions have only one."""
     lost_before_log: int = 0
@@ -100,7 +102,7 @@ def compare(
     _create_matched_table(database, places, sent_order, seen_order)
     delays = "SELECT min(seen_t - sent_t), max(seen_t - sent_t) FROM matched"
     shortest, longest = _fetch_row(database, delays) if sent.timed and seen.timed else (None, None)
-    delay_us = None if longest is None or places.is_divided else longest + tolerance_us
+    delay_us = None if longest is None or places.is_divided or sent.columns.partition else longest + tolerance_us
     create_coverage_table(database, tolerance=sent_order.tolerance, delay_us=delay_us)
     if sent.time_format.zoned != seen.time_format.zoned:
         shortest = None  # the delays include the unknown difference of the zones
@@ -109,7 +111,7 @@ def compare(
     create_alike_table(database)
     create_listed_table(database)
     database.execute(
-        f"""CREATE TABLE judged AS SELECT suspicious.*, other, place, disordered, CASE
+        f"""CREATE TABLE judged AS SELECT suspicious.*, other, place, disordered, between_files, CASE
             WHEN promised = 0 AND unclear > 0 AND seen = 0 THEN 'unclear'
             WHEN promised = 0 THEN 'open'
             WHEN short THEN 'damaged'
@@ -142,10 +144,11 @@ def compare(
     unexpected = _fetch_row(database, "SELECT count(*) FROM matched WHERE sent = 0")[0]
     if unexpected and shortest is not None and longest <= 0 and shortest < -tolerance_us:
         undecided["swapped"] = unexpected  # if the two logs are swapped, these messages were sent and not seen
-    unplaced, disordered, lost_unplaced, lost_before_log = _fetch_row(
+    unplaced, disordered, between_files, lost_unplaced, lost_before_log = _fetch_row(
         database,
         f"""SELECT count(*) FILTER (fate = '{IN_FLIGHT}' AND NOT named),
             count(*) FILTER (fate = '{IN_FLIGHT}' AND named AND disordered),
+            count(*) FILTER (fate = '{IN_FLIGHT}' AND between_files),
             count(*) FILTER (fate = 'lost' AND NOT named AND NOT {drained}),
             count(*) FILTER (fate = 'lost' AND place = '{BEFORE_LOG}') FROM judged""",
     )
@@ -155,7 +158,8 @@ def compare(
         out_of_order=sum(partition.out_of_order for partition in partitions),
         unexpected=unexpected, undecided=undecided, partitions=partitions,
         examples=_examples(database, undecided, expected), clocks_apart_us=max(0, -(shortest or 0)),
-        unplaced=unplaced, disordered=disordered, lost_unplaced=lost_unplaced, lost_before_log=lost_before_log,
+        unplaced=unplaced, disordered=disordered, between_files=between_files, lost_unplaced=lost_unplaced,
+        lost_before_log=lost_before_log,
     )  # fmt: skip
 
 
@@ -170,6 +174,7 @@ def _create_matched_table(
     due, due_t          position and time of the send after which the message was certainly stored: the first one that
                         was acknowledged; without one the last, since any of them may have been stored
     p, queue            the partition in which the message is due, and the one whose order it must keep
+    file                which of the consumer's joined files has its first delivery
     named               the producer's log names that partition
     scattered           the id was sent to several partitions
     uneven              the id was sent to several partitions, and one of them has a send that was not seen
@@ -188,13 +193,15 @@ def _create_matched_table(
             coalesce(min(p) < max(p), false) AS scattered,
             count(x) AS sent, coalesce(sum(promised), 0) AS promised,
             count(x) FILTER (promised IS NULL) AS unclear, count(y) AS seen, min(x) AS x, min(y) AS y,
+            min(file) AS file,
             min(sent_t) AS sent_t, min(seen_t) AS seen_t, min(p) < max(p) AS uneven,
             min(q) FILTER (x IS NOT NULL) < max(q) FILTER (x IS NOT NULL) AND count(y) < count(x) AS astray,
             max(x) AS z, coalesce(min(x) FILTER (promised = 1), max(x)) AS due,
             coalesce(min(sent_t) FILTER (promised = 1), max(sent_t)) AS due_t
         FROM (SELECT k, {number} AS p, {queue} AS q, {places.is_named} AS named, CAST(ok AS INTEGER) AS promised,
-                {sent_order.column} AS x, NULL AS y, t AS sent_t, NULL AS seen_t FROM sent WHERE k IS NOT NULL
-            UNION ALL SELECT k, NULL, {queue}, NULL, 0, NULL, {seen_order.column}, NULL, t
+                {sent_order.column} AS x, NULL AS y, t AS sent_t, NULL AS seen_t, NULL AS file
+                FROM sent WHERE k IS NOT NULL
+            UNION ALL SELECT k, NULL, {queue}, NULL, 0, NULL, {seen_order.column}, NULL, t, file
                 FROM seen WHERE k IS NOT NULL)
         GROUP BY k"""
     )

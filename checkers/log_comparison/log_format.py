@@ -63,6 +63,8 @@ class Log:
     """What was assumed about the lines of the log, for the notes of the result."""
     has_header: bool = True
     """False for a list of bare ids, whose column has the name that the user gave."""
+    numbers_files: bool = False
+    """Whether each row ends in a further cell, which counts the headers above it: the joined file that it is from."""
 
     @property
     def name(self) -> str:

@@ -134,7 +134,7 @@ def _load(
 ) -> tuple[Log, LogColumns, TimeFormat]:
     """Fill a table, and return how the log was read."""
     texts = ", ".join(f"{name} VARCHAR" for name in ("k", "topic", "broker", "grp", "part"))
-    database.execute(f"CREATE OR REPLACE TABLE {table} ({texts}, t BIGINT, ok BOOLEAN)")
+    database.execute(f"CREATE OR REPLACE TABLE {table} ({texts}, t BIGINT, ok BOOLEAN, file INTEGER)")
     time_format = TimeFormat(None, problem="does not exist")
     if columns.time is not None:
         time_column = _column_sql(log, columns.time)
@@ -151,7 +151,7 @@ def _load(
         time = (
             "NULL" if time_format.sql is None else time_format.sql.replace("{}", _column_sql(log, columns.time or ""))
         )
-        values = ", ".join([key, *places, time, _acknowledged_sql(log, columns)])
+        values = ", ".join([key, *places, time, _acknowledged_sql(log, columns), "file" if log.numbers_files else "0"])
         insert = f"INSERT INTO {table} SELECT {values} FROM {{}}"
         _scan(database, log, insert)
         if _fetch_row(database, f"SELECT count(*) FROM {table} WHERE k IS NULL")[0]:
@@ -292,6 +292,7 @@ def _scan(database: duckdb.DuckDBPyConnection, log: Log, query: str, parameters:
     path = _sql_text(str(log.text.path))
     if log.kind == "csv":
         columns = ", ".join(f"c{column}: 'VARCHAR'" for column in range(len(log.names)))
+        columns += ", file: 'INTEGER'" if log.numbers_files else ""
         source = (
             f"read_csv({path}, header=false, skip={log.skip}, delim={_sql_text(log.delimiter)}, "
             f"quote='\"', escape='\"', auto_detect=false, columns={{{columns}}})"
@@ -349,7 +350,7 @@ def write_regular_csv(log: Log, keys: Sequence[str], folder: Path) -> Log:
     with log.text.path.open(encoding="utf-8", newline="") as file, copy.open("w", encoding="utf-8", newline="") as out:
         rows = _regular_rows(log, keys, itertools.islice(file, log.skip, None))
         csv.writer(out, lineterminator="\n").writerows(rows)
-    return replace(log, text=replace(log.text, path=copy), delimiter=",", skip=0)
+    return replace(log, text=replace(log.text, path=copy), delimiter=",", skip=0, numbers_files=True)
 
 
 def _regular_rows(log: Log, keys: Sequence[str], lines: Iterator[str]) -> Iterator[list[str]]:
@@ -359,9 +360,11 @@ def _regular_rows(log: Log, keys: Sequence[str], lines: Iterator[str]) -> Iterat
     width = len(log.names)
     names = {bare_name(name) for name in log.names if name}
     key_name = bare_name(keys[0])
+    file = 0
     try:
         for row in reader:
             if is_frame(row, log.names):
+                file += key_name in map(bare_name, row)
                 continue
             own_cell = "".join(row[key_columns[0] : key_columns[0] + 1])
             if bare_name(own_cell) in names and key_name in map(bare_name, row):
@@ -372,7 +375,8 @@ def _regular_rows(log: Log, keys: Sequence[str], lines: Iterator[str]) -> Iterat
                 raise LogError(f"{log.name}, line {line}: {len(row)} cells where the header has {width}")
             if any(len(row[column]) > CELL_MAX for column in key_columns if column < len(row)):
                 raise LogError(f"{log.name}, line {log.skip + reader.line_num}: an id may have {CELL_MAX:,} characters")
-            yield [cell[:CELL_MAX].replace("\n", " ") for cell in row[:width]] + [""] * (width - len(row))
+            cells = [cell[:CELL_MAX].replace("\n", " ") for cell in row[:width]]
+            yield [*cells, *[""] * (width - len(row)), str(file)]
     except csv.Error as error:
         cause = f"a quote has no end, or a line has more than {LINE_MAX >> 20} MiB"
         raise LogError(f"{log.name}, line {log.skip + reader.line_num}: {error}: {cause}") from None

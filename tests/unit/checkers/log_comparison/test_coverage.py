@@ -79,7 +79,7 @@ def exported(draw, files, columns, time):
 
 PLACE = ["topic", "brokerName", "queueId"]
 SENT_COLUMNS = [[*PLACE, "time"], PLACE, ["topic", "queueId"], ["topic", "brokerName"], []]
-"""Times without partitions are left out: one gap in such logs is a loss, see `test_logs_without_partitions`."""
+"""Times without partitions are left out: a single missing message is a loss there, see `test_logs_without_partitions`."""
 SEEN_COLUMNS = [[*PLACE, "time"], PLACE, ["queueId"], ["time"], []]
 SEEDS = sampled(range(examples(25, 400)), quick=5)
 
@@ -100,6 +100,24 @@ def test_cut_rotated_and_interleaved_logs_show_no_loss(tmp_path, seed):
     assert result.comparison.lost == 0
     assert sum(result.comparison.undecided.values()) == len(missing)
     assert result.validity.word == ("unknown" if missing or not sends else "valid")
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_a_missing_file_between_two_with_headers_shows_no_loss(tmp_path, seed):
+    draw = random.Random(seed)
+    messages = drawn_run(draw)
+    lines = sorted(messages, key=lambda one: one.seen_ms)
+    start, end = sorted(draw.sample(range(1, len(lines)), 2))
+    seen = "".join(table("id", " ".join(f"m{one.number}" for one in file)) for file in (lines[:start], lines[end:]))
+    sent = exported(draw, [messages], draw.choice([*SENT_COLUMNS, ["time"]]), "sent_ms")
+    result = judged(tmp_path, sent, seen)
+    assert (result.comparison.lost, sum(result.comparison.undecided.values())) == (0, end - start)
+
+
+def test_a_loss_within_one_of_the_joined_files_is_proven(tmp_path):
+    sent = table("id,partition", " ".join(f"{number},0" for number in range(1, 10)))
+    result = judged(tmp_path, sent, table("id", "1 2 4") + table("id", "6 7 9"))
+    assert (result.comparison.examples["lost"], result.comparison.undecided) == (("3", "8"), {"in-flight": 1})
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -148,13 +166,15 @@ def timed(numbers, delay):
         (table("id", "1 2 3 4"), table("id", "1 3 4"), 0, "--partition COLUMN"),
         (timed("123456789", 0), timed("13456789", 1), 1, "count as one partition"),
         (timed("123456789", 0), timed("123579", 1), 0, "--partition COLUMN"),  # the even ids lag
+        (timed("123456789", 0), timed("1256789", 1), 0, "--partition COLUMN"),  # a file or a partition is missing
+        (timed("123456789", 0), timed("12", 1) + timed("456789", 1), 0, "where files were joined"),
         (timed("123456789", 0), timed("6789", 1), 0, "may begin too late"),
         (timed("123456789", 0), timed("12345679", 60), 1, "count as one partition"),  # clocks differ
         (table("id,queueId", "1,0 2,0 3,0"), table("id", "1 3"), 0, "pass --partition queueId"),
         (table("id,brokerName,queueId", "1,,0 2,,0 3,,0"), table("id", "1 3"), 0, "does not name the broker"),
         (table("id,partition", "1,0 2,-1 3,0 4, 5, 6,"), table("id", "1 3 4 6"), 0, "partition of 2 missing"),
     ],
-    ids=range(8),
+    ids=range(10),
 )
 def test_logs_without_partitions(tmp_path, sent, seen, lost, told):
     result = judged(tmp_path, sent, seen)
