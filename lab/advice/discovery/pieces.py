@@ -2,12 +2,15 @@
 
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from lab.advice.advisors import advisor_named, readers
+from lab.advice.config_parsing.ledger import omissions_of
 from lab.advice.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 from lab.advice.discovery.found import FoundCluster
 from lab.advice.discovery.layout import cluster_folder_key, is_development
 from lab.advice.discovery.listing import YAML, is_compose, mounted_names
+from lab.advice.discovery.unknown_keys import unjudged_keys
 from lab.advice.grouping import grouped
 from lab.plan.settings.formats.entries import FormatError
 from lab.plan.settings.formats.text_files import TextFile
@@ -100,12 +103,21 @@ def _unwrap(files: Sequence[TextFile], environment: str) -> list[FoundCluster]:
     """Return each cluster or set of topics that any system finds in the manifests, compose files and dumps among the
     ``files`` of one environment."""
     source_files = SourceFiles(files)
-    return [
-        FoundCluster(system=system, environment=environment, unwrapped=piece, names=_main_file_first(piece))
+    pieces = [
+        (system, piece)
         for system in readers()
         for unwrap in advisor_named(system).unwrappers
         for piece in unwrap(source_files)
     ]
+    unjudged = grouped(unjudged_keys(source_files) if pieces else (), lambda key: key.place.name)
+    found = []
+    for system, piece in pieces:
+        own = [key for name in piece.sources for key in unjudged.get(name, ())]
+        named = replace(piece, omissions=[*piece.omissions, *omissions_of(own)])
+        found.append(
+            FoundCluster(system=system, environment=environment, unwrapped=named, names=_main_file_first(piece))
+        )
+    return found
 
 
 def _main_file_first(piece: Unwrapped) -> list[str]:

@@ -13,14 +13,15 @@ from lab.advice.discovery.layout import is_development
 from lab.advice.discovery.listing import Listing, is_stream
 from lab.advice.discovery.omissions.unknown_brokers import UnknownBroker
 from lab.advice.discovery.unread import named_systems, shell_argument
-from lab.advice.findings.omission import Weight
+from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.plan.mistakes import Mistake, Source, refusal
 
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
 
+_VALUES: Final = "*values*.y*ml"
 _RENDERED: Final = {
     "Chart.yaml": ("its Helm chart", "helm template CHART"),
-    "*values*.y*ml": ("a chart with its Helm values", "helm template RELEASE CHART -f VALUES"),
+    _VALUES: ("a chart with its Helm values", "helm template RELEASE CHART -f VALUES"),
     "kustomization.y*ml": ("its kustomization", "kustomize build FOLDER"),
 }
 """By the name of a file that shows no broker, its form and the command that renders it."""
@@ -46,6 +47,26 @@ def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[FoundCl
     ]
     if lacking:
         raise refusal(lacking, Source("", what="files"))
+
+
+def unrendered_omissions(listing: Listing) -> Iterator[Omission]:
+    """Yield an omission for each chart or kustomization, or else for each file of values. These may deploy a broker
+    without naming it."""
+    found = [
+        (file, pattern) for file in listing.files for pattern in _RENDERED if fnmatch.fnmatch(file.path.name, pattern)
+    ]
+    for file, pattern in [(file, pattern) for file, pattern in found if pattern != _VALUES] or found:
+        form, command = _RENDERED[pattern]
+        what = f"this folder names no broker, but {form} may deploy one"
+        yield Omission(
+            Omitted.FILE,
+            file.place(),
+            what,
+            Weight.DECIDING,
+            "render it",
+            f"{command} | lab audit -",
+            digest_of(file.text),
+        )
 
 
 def lines_about_unrecognized(source: Path, system: str | None, program: str) -> Iterator[str]:

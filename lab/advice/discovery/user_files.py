@@ -16,7 +16,12 @@ from lab.advice.discovery.listing import Listing, is_compose, load_listing
 from lab.advice.discovery.native_choice import choose_native_cluster
 from lab.advice.discovery.omissions import SourceOmissions
 from lab.advice.discovery.omissions.forms import form_omission
-from lab.advice.discovery.refusals import lines_about_unrecognized, refuse_unknown_brokers, refuse_unloaded
+from lab.advice.discovery.refusals import (
+    lines_about_unrecognized,
+    refuse_unknown_brokers,
+    refuse_unloaded,
+    unrendered_omissions,
+)
 from lab.advice.discovery.unread import shell_argument
 from lab.advice.discovery.users_cluster import COMPOSE_NAMES, UsersCluster, WrongSpace
 from lab.advice.findings.omission import Omission, Weight
@@ -96,6 +101,10 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
         refuse_unknown_brokers([] if described else omissions.unknown_brokers)
     except NoSingleCluster as refusal:
         raise NothingToJudge(refusal, [one.omission(Weight.DECIDING) for one in omissions.unknown_brokers]) from None
+    has_nothing = not (described or client_only or any(map(is_compose, listing.files)))
+    if has_nothing and (unrendered := [*unrendered_omissions(listing)]):
+        lines = lines_about_unrecognized(source, wanted.system, "lab audit")
+        raise NothingToJudge(NoSingleCluster("\n  ".join(map(printable, lines))), unrendered)
     wider_survey = replace(survey, clusters=[*survey.clusters, *client_only])
     client_only_omissions = SourceOmissions(listing, wider_survey, wanted.system)
     clusters = []

@@ -18,7 +18,15 @@ from lab.advice.formats.pod_facts import (
 )
 from lab.advice.formats.volume_sizes import mounted_sizes
 from lab.plan.settings.deployment import Fact, NodeSet, Spread, Storage
-from lab.plan.settings.formats.containers import CONFIGURATION, HOST_NAME, ORDINAL, Container, Mount, Workload
+from lab.plan.settings.formats.containers import (
+    CONFIGURATION,
+    HOST_NAME,
+    ORDINAL,
+    SCRIPT_CALL,
+    Container,
+    Mount,
+    Workload,
+)
 from lab.plan.settings.formats.kubernetes_resources import CONFIG_MAP, SECRET, Resource, Resources, count_at
 from lab.plan.settings.formats.placed_texts import Placed
 from lab.plan.settings.formats.yaml_tables import Table
@@ -120,7 +128,7 @@ def _container(container: Table, pod: Table, resource: Resource, resources: Reso
         readiness=readiness_of(container),
         probe=probe_of(container),
         volume_sizes=mounted_sizes(container, pod, resource, resources),
-        hooks=(hook.place,) if CONFIGURATION.search(script) or re.search(r"\.sh\b|join_cluster", script) else (),
+        hooks=(hook.place,) if CONFIGURATION.search(script) or SCRIPT_CALL.search(script) else (),
     )
 
 

@@ -13,6 +13,7 @@ from lab.advice.config_parsing.inventory import Client, signature
 from lab.advice.config_parsing.ledger import Effect
 from lab.advice.config_parsing.setting_rules import ADDRESSES, SECURITY, Rules
 from lab.advice.config_parsing.spring_applications import applications_in, note_read_lines
+from lab.advice.config_parsing.stream_keys import account_for_streams
 from lab.advice.formats.cloud_stream import Binding, bindings_in
 from lab.advice.formats.spring import FILE_NAME, Properties, filled_value
 from lab.plan.settings.formats.text_files import TextFile
@@ -65,6 +66,7 @@ def read_clients(reading: Reading, files: Sequence[TextFile]) -> None:
     spring = [file for file in files if FILE_NAME.fullmatch(file.path.name)]
     applications = []
     for properties in applications_in(reading, spring, SIGNS, VARIABLES):
+        account_for_streams(reading, properties, "rabbit")
         has_environments = any(f".environment.{PREFIX}" in key for key in properties)  # a mention names these
         bindings = [] if has_environments else [*bindings_in(properties, "rabbit")]
         entries = [entry for key, entry in properties.items() if key.startswith(PREFIX)]

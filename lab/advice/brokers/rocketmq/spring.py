@@ -11,8 +11,9 @@ from lab.advice.config_parsing.file_reading import Entry, Part, Reading
 from lab.advice.config_parsing.inventory import Client, signature
 from lab.advice.config_parsing.libraries import ATTEMPTS, RESENDS, Library
 from lab.advice.config_parsing.mentions import NOTHING
-from lab.advice.config_parsing.setting_rules import ADDRESSES, NAMES, SECURITY, Rules
+from lab.advice.config_parsing.setting_rules import ADDRESSES, NAMES, SECURITY, Rules, shown_key
 from lab.advice.config_parsing.spring_applications import applications_in, note_read_lines
+from lab.advice.config_parsing.stream_keys import account_for_streams
 from lab.advice.formats.cloud_stream import Binding, bindings_in
 from lab.advice.formats.spring import FILE_NAME, Properties, filled_value
 from lab.systems.rocketmq.settings import RETRIES_WEAK
@@ -26,6 +27,13 @@ RULES: Final = Rules(prefix="client.", matters=NOTHING)
 _RETRIES_WEAK: Final = RETRIES_WEAK.removeprefix("client.")
 _OF_CLIENTS: Final = re.compile(r"(?i)retry-?(?:times|next|another)|send-?type|consume-?from|message-?model")
 """An application without such keys has the defaults of its library, whichever profile is active."""
+_OF_STARTER: Final = re.compile(
+    r"accesschannel|(?:producer|(?:pull|simple)?consumer)\.(?:enablemsgtrace|customizedtracetopic|accesschannel"
+    r"|sendmessagetimeout|compressmessagebodythreshold|retrytimeswhensend(?:async)?failed|retrynextserver"
+    r"|maxmessagesize|messagemodel|selector(?:type|expression)|pullbatchsize|listeners\..*|requesttimeout|sslenabled"
+    r"|maxattempts|consumergroup|tag|filterexpressiontype|awaitduration)"
+)
+"""The further properties of the starters for both protocols."""
 _REPLACED: Final = {
     ADDRESSES: r"nameserver|.*\.endpoints",
     NAMES: r".*\.(group|topic|namespace\w*|instancename)",
@@ -41,6 +49,7 @@ def read_clients(reading: Reading) -> None:
     files = [file for file in files if file.path.parent in folders]
     for properties in applications_in(reading, files, SIGNS, [PREFIX + RETRIES, PREFIX + NEXT_SERVER]):
         note_read_lines(reading, (entry for key, entry in properties.items() if PREFIX in key), "rocketmq")
+        account_for_streams(reading, properties, "rocketmq")
         clients += _of_starter(reading, properties)
         if any("stream.rocketmq." in key for key in properties) or reading.inventory.uses(libraries.CLOUD_STREAM):
             clients += map(_of_binding, bindings_in(properties, "rocketmq"))
@@ -68,6 +77,8 @@ def _of_starter(reading: Reading, properties: Properties) -> Iterator[Client]:
     for key, entry in own.items():
         if kind := next((kind for kind, pattern in _REPLACED.items() if re.fullmatch(pattern, key)), ""):
             reading.replace(entry.key, kind)
+        elif not _OF_STARTER.fullmatch(key):
+            reading.drop(shown_key(entry, is_known=False), entry, "rocketmq-spring has no such property")
         elif key not in (RETRIES, NEXT_SERVER):
             reading.leave_out(entry.key, entry.where, "the lab's clients keep their own value")
         elif not re.fullmatch(r"\d{1,3}" if key == RETRIES else "true|false", entry.value):

@@ -9,7 +9,7 @@ from typing import Final
 
 from lab.plan.settings.deployment import Fact, NodeSet, Spread, Storage
 from lab.plan.settings.formats.compose_projects import Projects, env_files_of, environment_of, path_of
-from lab.plan.settings.formats.containers import Container, Mount, Workload
+from lab.plan.settings.formats.containers import CONFIGURATION, SCRIPT_CALL, Container, Mount, Workload
 from lab.plan.settings.formats.dockerfiles import built
 from lab.plan.settings.formats.go_durations import go_seconds
 from lab.plan.settings.formats.kubernetes_resources import count_at
@@ -22,6 +22,7 @@ from lab.plan.settings.formats.yaml_tables import Table, Text
 VOLUME: Final = re.compile(r"(?P<source>(?:[A-Za-z]:[\\/])?[^:]+):(?P<target>/[^:]*)(?::(?P<options>[\w,]+))?")
 """`source:target:options`. The source may begin with a drive of Windows."""
 PUBLISHED_PORT: Final = re.compile(r"(?:.*:)?(\d+):(\d+)(?:/tcp)?")
+HOOKS: Final = ("pre_start", "post_start")
 SWARM: Final = ("placement", "endpoint_mode", "update_config", "rollback_config")
 """Keys of `deploy` that only `docker stack deploy` follows, which uses several machines."""
 
@@ -35,6 +36,7 @@ def services_in(projects: Projects) -> Iterator[Workload]:
         for name in services:
             service = services.table(name)
             container = _with_files_of_variables(_container(name, service, project), service, projects, project)
+            container = replace(container, mounts=(*_borrowed_mounts(service, services, project), *container.mounts))
             container = _with_dockerfile(_with_drivers(container, document), service, projects.files)
             place = container.place
             host_name = service.text("hostname")
@@ -125,7 +127,21 @@ def _container(name: str, service: Table, file: str) -> Container:
         image_place=service.text("image").placed.place,
         words=(*_words(service, "entrypoint"), *_words(service, "command")),
         published=tuple(_published_ports(service)),
+        hooks=tuple(hook.place for key in HOOKS for hook in service.tables(key) if _may_configure(hook)),
     )
+
+
+def _may_configure(hook: Table) -> bool:
+    script = words_of(hook.get("command"))
+    return bool(CONFIGURATION.search(script) or SCRIPT_CALL.search(script))
+
+
+def _borrowed_mounts(service: Table, services: Table, file: str) -> Iterator[Mount]:
+    """Yield the volumes that `volumes_from` takes from other services."""
+    for name, _, mode in (text.partition(":") for text in service.texts("volumes_from")):
+        for mount in _mounts(services.table(name), file):
+            if mount.storage and mount.storage.value is not Storage.MEMORY:
+                yield replace(mount, is_read_only=mount.is_read_only or mode == "ro")
 
 
 def _published_ports(service: Table) -> Iterator[tuple[str, str]]:
@@ -158,9 +174,9 @@ def _words(service: Table, key: str) -> list[Placed]:
 def _with_files_of_variables(container: Container, service: Table, projects: Projects, project: str) -> Container:
     variables: dict[str, Placed] = {}
     missing = []
-    for path in env_files_of(service):
+    for path, is_raw in env_files_of(service):
         if path_of(path) in projects.files:
-            variables |= projects.variables_of(path_of(path), project)
+            variables |= projects.variables_of(path_of(path), project, is_raw=is_raw)
         else:
             missing.append(path.placed)
     for name, value in environment_of(service).items():

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from lab.plan.settings.formats.entries import FormatError
-from lab.plan.settings.formats.env_files import interpolated, variables_in
+from lab.plan.settings.formats.env_files import interpolated, raw_variables_in, variables_in
 from lab.plan.settings.formats.placed_texts import Placed
 from lab.plan.settings.formats.text_files import TextFile
 from lab.plan.settings.formats.yaml_tables import LimitError, Table, Text, values_in, with_texts
@@ -35,9 +35,14 @@ def path_of(text: Text) -> str:
     return posixpath.normpath(posixpath.join(posixpath.dirname(text.file.name), text.replace("\\", "/")))
 
 
-def env_files_of(service: Table) -> list[Text]:
-    """Return the paths of a service's files of variables."""
-    return [*service.texts("env_file"), *(one.text("path") for one in service.tables("env_file"))]
+def env_files_of(service: Table) -> Iterator[tuple[Text, bool]]:
+    """Yield the paths of a service's files of variables in their order, each with whether it has the format `raw`."""
+    listed = service.get("env_file")
+    for one in listed if isinstance(listed, list) else [listed]:
+        if isinstance(one, Table):
+            yield one.text("path"), one.text("format") == "raw"
+        elif isinstance(one, Text):
+            yield one, False
 
 
 def environment_of(service: Table) -> Table:
@@ -74,16 +79,20 @@ class Projects:
         """Return the variables that the files of a project may use."""
         return next((variables_in(self.files[name]) for name in self._beside(project, [".env"])), {})
 
-    def variables_of(self, name: str, project: str) -> dict[str, Placed]:
+    def single_documents(self) -> list[Table]:
+        """Return each file that was read, as it is before it is merged with others."""
+        return [*{name: document for (_, name), document in self._loaded.items()}.values()]
+
+    def variables_of(self, name: str, project: str, *, is_raw: bool) -> dict[str, Placed]:
         """Return the variables that the env_file with this name gives to a service of a project."""
-        return variables_in(self.files[name], self.variables(project))
+        return (raw_variables_in if is_raw else variables_in)(self.files[name], self.variables(project))
 
     def _check_env_files(self, document: Table, project: str) -> None:
         """Raise FormatError if Compose cannot read an env_file of a project, since it then starts no service."""
         for service in map(document.table("services").table, document.table("services")):
-            for path in env_files_of(service):
+            for path, is_raw in env_files_of(service):
                 if path_of(path) in self.files:
-                    self.variables_of(path_of(path), project)
+                    self.variables_of(path_of(path), project, is_raw=is_raw)
 
     def _beside(self, name: str, others: Sequence[str]) -> list[str]:
         paths = (posixpath.join(posixpath.dirname(name), other) for other in others)

@@ -18,6 +18,8 @@ ORDINAL: Final = "POD_INDEX"
 """The variables by which the replicas of a workload differ."""
 CONFIGURATION: Final = re.compile(r"\.(conf|config|properties)\b|conf_|_conf|config set|set_policy", re.IGNORECASE)
 """Is found in a command that may change settings."""
+SCRIPT_CALL: Final = re.compile(r"\.sh\b|join_cluster")
+"""Is found in a hook that may do so by other means."""
 NOWHERE: Final = Place("", Path())
 _NO_STORE: Final = re.compile(r"(?i)^/etc/|/(?:logs?|conf\w*|certs?|secrets?)(?:/|$)|\.[a-z]+$")
 

@@ -49,7 +49,7 @@ def built(
         variables={**variables, **container.variables},
         mounts=(*mounts, *container.mounts),
         image_volumes=tuple(volumes),
-        hooks=tuple(rest.place for instruction, rest in steps if instruction == "RUN" and _edits(rest.text)),
+        hooks=(*container.hooks, *(rest.place for word, rest in steps if word == "RUN" and _edits(rest.text))),
     )
 
 

@@ -44,6 +44,23 @@ def variables_in(file: TextFile, known: Mapping[str, Placed] | None = None) -> d
     return variables
 
 
+def raw_variables_in(file: TextFile, known: Mapping[str, Placed]) -> dict[str, Placed]:
+    """Return the variables of an env_file with the format `raw`, whose values keep their quotes, comments and dollar
+    signs. Raises FormatError for a line that Compose refuses."""
+    variables: dict[str, Placed] = {}
+    for number, line in enumerate(map(str.lstrip, file.lines), 1):
+        if not line or line.startswith("#"):
+            continue
+        name, sign, value = line.partition("=")
+        if not name or re.search(r"[ \t]", name):
+            raise FormatError(file.where(number), "Compose cannot read this line; write NAME=VALUE, without blanks")
+        if sign:
+            variables[name] = Placed(value, file.place(number))
+        elif name in known:
+            variables[name] = known[name]
+    return variables
+
+
 def _value_of(definition: re.Match[str], variables: Mapping[str, Placed]) -> str | None:
     """Return the value of a definition without its quotes or its comment; None for a name alone."""
     if (single := definition["single"]) is not None:

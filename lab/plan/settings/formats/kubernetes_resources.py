@@ -118,6 +118,11 @@ class Resources:
             raise LimitError(sections[0].file.name, f"{words}; select some with `kubectl get -l LABEL`")
         return [one for section in sections for one in section.resources if one.kind == kind]
 
+    def parsed(self) -> Iterator[Resource]:
+        """Yield the resources that readers have asked for so far."""
+        for sections in self._sections.values():
+            yield from (one for section in sections for one in vars(section).get("resources", ()))
+
     def of_operator(self, group: str, kind: str) -> list[Resource]:
         """Return the resources of a kind in an API group such as kafka.strimzi.io."""
         return [one for one in self.find(kind, re.escape(group)) if one.body.text("apiVersion").startswith(f"{group}/")]

@@ -14,6 +14,7 @@ from lab.advice.config_parsing.ledger import Effect
 from lab.advice.config_parsing.libraries import Library
 from lab.advice.config_parsing.setting_rules import NAMES
 from lab.advice.config_parsing.spring_applications import applications_in
+from lab.advice.config_parsing.stream_keys import account_for_streams
 from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.formats.cloud_stream import Binding, bindings_in
 from lab.advice.formats.spring import (
@@ -87,6 +88,7 @@ def spring_clients(reading: Reading, files: Sequence[TextFile], given: Collectio
     applications = []
     for entries in applications_in(reading, files, SIGNS, VARIABLES):
         _note_others(reading, entries)
+        account_for_streams(reading, entries, "kafka")
         bindings = [*_bindings(reading, entries)]
         yield from bindings
         own = (entry for key, entry in entries.items() if key.startswith(PREFIX))

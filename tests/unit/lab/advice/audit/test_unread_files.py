@@ -7,7 +7,6 @@ from click.testing import CliRunner
 
 from lab.advice.audit.sources import AuditOptions, audit_source
 from lab.advice.brokers.rocketmq.rules import findings
-from lab.advice.discovery.choice import NoSingleCluster
 from lab.cli.main import main
 from tests.unit.lab.advice.audit.clusters import OF_ONE_PAIR, audit_of_folder, audited
 from tests.unit.lab.advice.audit.container_files import MASTER, SLAVE, cluster_of, written
@@ -112,10 +111,6 @@ UNREAD = {
 def test_what_is_not_read_is_named_and_never_passes(case: str, tmp_path: Path) -> None:
     assert CliRunner().invoke(main, ["audit", str(written(tmp_path, UNREAD[case]))]).exit_code in (1, 2, 3)
     written(tmp_path, MASTER + SLAVE)
-    if "Chart.yaml" in UNREAD[case]:  # all files below it are parts of the chart
-        with pytest.raises(NoSingleCluster):
-            audit_source(tmp_path, AuditOptions())
-        return
     audits = audit_source(tmp_path, AuditOptions())
     assert audits.worst.exit_code != 0
     assert any(finding.is_undecided for finding in audits.findings)
