@@ -28,7 +28,6 @@ from lab.advice.config_parsing.ledger import Effect, Ledger, Unjudged
 from lab.advice.config_parsing.plain_values import (
     PLAIN_VALUE,
     has_placeholder,
-    has_stray_signs,
     problem_of_value,
     up_to_sign,
 )
@@ -363,7 +362,7 @@ class Reading:
             if not self._is_overruled_anywhere(name):
                 note = self.cannot_interpret if has_placeholder(entry.value) else self.refuse
                 note(entry.where, f"{key}: {problem}; {_TO_CORRECT}")
-        elif problem and rules.refuses_unlisted and has_stray_signs(entry.value):
+        elif problem and rules.refuses_value(name, entry.value):
             self.drop(key, entry, problem, Effect.UNKNOWN)
         elif problem:
             self.leave_out(key, entry.where, problem)

@@ -22,8 +22,8 @@ def has_placeholder(value: str) -> bool:
 
 
 def has_stray_signs(value: str) -> bool:
-    """Return whether a value still has quotes, a comment or a semicolon, which its format does not remove."""
-    return re.search(r"""^(["']).*\1$| #|;$""", value) is not None
+    """Return whether a value still has quotes, a comment, a semicolon or a wide blank, which its format keeps."""
+    return re.search(r"""^(["']).*\1$|[ \d]#|;$|[^\S\x00-\x7f]""", value) is not None
 
 
 def problem_of_value(value: str, default: str) -> str:

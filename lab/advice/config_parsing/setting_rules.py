@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from lab.advice.config_parsing.ledger import Effect, resembles_deciding
-from lab.advice.config_parsing.plain_values import is_surely_key
+from lab.advice.config_parsing.plain_values import PLAIN_VALUE, has_placeholder, has_stray_signs, is_surely_key
 from lab.plan.settings.declared import Declarations
 from lab.plan.settings.formats.entries import Entry
 
@@ -43,10 +43,17 @@ class Rules:
     is_listed: Callable[[str], bool] | None = None
     """Returns whether the vendor's own list has a setting, in any release. By default, the known ones are listed."""
     refuses_unlisted: bool = False  # the server does not start with a setting that it lacks
+    numbers: str = ""  # the settings for which it takes nothing but a number, even if it ignores unknown ones
 
     def is_vital(self, name: str, declared: Declarations) -> bool:
         """Return whether a setting decides a result, or bears on durability or failover."""
         return declared[self.prefix + name].deciding or bool(re.fullmatch(self.matters, name))
+
+    def refuses_value(self, name: str, value: str) -> bool:
+        """Return whether the server does not start with a value, as far as its form shows."""
+        if re.fullmatch(self.numbers, name):
+            return not (PLAIN_VALUE.fullmatch(value) or has_placeholder(value))
+        return self.refuses_unlisted and has_stray_signs(value)
 
     def effect_of_unknown(self, name: str, declared: Declarations, *, is_listed: bool) -> Effect | None:
         """Return what a setting may do that the lab does not know; None if it is irrelevant, as one of another release

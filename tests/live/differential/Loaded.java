@@ -1,6 +1,8 @@
 import java.io.FileInputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 
@@ -11,6 +13,13 @@ public class Loaded {
             Properties written = new Properties();
             try (var stream = new FileInputStream(arguments[index])) {
                 written.load(stream);
+            }
+            Path options = Path.of(Path.of(arguments[index]).getParent() + ".options");
+            if (Files.exists(options)) {
+                List<String> words = new ArrayList<>(Files.readAllLines(options));
+                words.add(0, arguments[index]);
+                written = (Properties) Class.forName("kafka.Kafka").getMethod("getPropsFromArgs", String[].class)
+                        .invoke(null, (Object) words.toArray(String[]::new));
             }
             StringBuilder lines = new StringBuilder();
             try {

@@ -5,6 +5,8 @@ from typing import Final
 
 from lab.advice.config_parsing.ledger import names_in
 
+NUMBERS: Final = r"retries|num\..*|.*\.(ms|seconds|minutes|hours|bytes|size|memory|records|messages|threads)"
+"""Matches the names of settings whose values are numbers."""
 OF_BROKERS: Final = names_in("""
     add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms advertised.host.name
     advertised.listeners advertised.port alter.config.policy.class.name alter.log.dirs.replication.quota.window.num

@@ -117,6 +117,7 @@ UNBUILT_STREAMS: Final = {
     "no_ack": "a stream with no_ack, which acknowledges nothing",
     "allow_msg_counter": "a stream of counters",
 }
+WITH_KEYWORDS: Final = re.compile(r"storage|retention|discard|compression|persist_mode|(ack|deliver|replay)_policy")
 KEYWORDS: Final = {
     "storage": ("file", "memory"),
     "retention": ("limits", "interest", "workqueue"),
@@ -355,15 +356,43 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
             if config is not item:
                 reading.ledger.enter_json(file, item, OF_INFO)
             if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
-                consumers.append((str(item.get("stream_name", "")), _with_ack_policy(config.part(file))))
+                consumers.append((str(item.get("stream_name", "")), _with_ack_policy(_members(reading, file, config))))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
-                streams.append(_with_consumer_count(config.part(file), item))
+                streams.append(_with_consumer_count(_members(reading, file, config), item))
                 _note_outages(reading, file, config, item)
             else:
                 reading.refuse(
                     file.where(), "it has JSON that is neither the configuration of a stream nor of a consumer"
                 )
     return streams, consumers
+
+
+def _members(reading: Reading, file: TextFile, config: JsonObject) -> Part:
+    """Return the settings of a stream or a consumer, without the members that are named as not judged."""
+    part = config.part(file)
+    for key, value in config.items():
+        entry = part.entries.get(key, Entry(key, json.dumps(value), file, config.lines[key]))
+        if problem := _member_problem(key, value, config):
+            reading.name_unjudged(key, entry, problem, Effect.UNKNOWN)
+            part.entries.pop(key, None)
+        elif key not in part.entries and key not in OF_CONFIGS:
+            reading.ledger.enter([entry])
+    if discard := part.entries.get("discard"):  # the only keyword that the server takes in any case
+        part.entries["discard"] = discard._replace(value=discard.value.lower())
+    return part
+
+
+def _member_problem(key: str, value: object, config: JsonObject) -> str:
+    """Return why the server refuses a member, or reads it otherwise than the lab; empty if it does neither."""
+    if key not in OF_CONFIGS:
+        return f"NATS may take it for {key.lower()}" if key.lower() in OF_CONFIGS else ""
+    if not WITH_KEYWORDS.fullmatch(key):
+        is_quoted = isinstance(value, str) and re.fullmatch(r"-?\d+", value) and key.startswith(("num_", "max_"))
+        return "NATS takes no number in quotes" if is_quoted else ""
+    if key == "persist_mode" and value == "async" and config.get("storage") == "memory":
+        return "NATS takes async only with file storage"
+    is_cased = isinstance(value, str) and value != value.lower() and key not in ("discard", *KEYWORDS)
+    return "NATS takes only its keywords, in lower case" if value is None or is_cased else ""
 
 
 def _with_ack_policy(consumer: Part) -> Part:

@@ -40,3 +40,11 @@ OF_CONFIGS: Final = names_in("""
     template_owner
 """)
 """Of a stream or a consumer."""
+OPTIONS: Final = names_in("""
+    D DV DVV P T V VV a addr auth c client_advertise cluster cluster_advertise cluster_listen cluster_name config
+    connect_retries debug h help help_tls host http_port https_port jetstream js l log log_size_limit logtime
+    logtime_utc m max_traced_msg_len ms n name net no_advertise p pass pid port ports_file_dir profile r remote_syslog
+    routes s sd server_name signal sl store_dir syslog t test_reload tls tlscacert tlscert tlskey tlsverify trace user v
+    version
+""")
+"""Those of the command line, without their dashes."""

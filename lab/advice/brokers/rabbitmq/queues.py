@@ -200,6 +200,8 @@ def _apply_queue(
     arguments = {} if queue is None or file is None else _members(queue.get("arguments"), file)
     vhost = "/" if queue is None else queue.get("vhost", "/")
     member = _members(queue, file).get("type") if file else None
+    if queue is not None and file is not None and not isinstance(queue, QueueOfPolicy):
+        _read_durability(reading, queue, file, arguments)
     kind = _take_type(reading, definitions, nodes, vhost, member, arguments, isinstance(queue, QueueOfPolicy))
     if listed_size and kind == "quorum":
         arguments[GROUP_SIZE] = listed_size
@@ -239,6 +241,17 @@ def _keep_for_audit(reading: Reading, queue: JsonObject, file: TextFile) -> None
     for key in ("durable", "auto_delete", "x-dead-letter-strategy", *of_stream):
         if key in entries:
             reading.keep_for_audit(f"topic.{key}", entries[key])
+
+
+def _read_durability(reading: Reading, queue: JsonObject, file: TextFile, arguments: dict[str, Entry]) -> None:
+    """A transient queue without a type among its ``arguments`` is a classic one, whatever the default is. An import
+    takes no switch in quotes."""
+    members = _members(queue, file)
+    if not reading.is_dump and queue.get("durable") is False and TYPE not in arguments:
+        arguments[TYPE] = Entry(TYPE, "classic", file, 0)
+    for key in () if reading.is_dump else ("durable", "auto_delete"):
+        if queue.get(key) in ("true", "false"):
+            reading.name_unjudged(key, members[key], "an import refuses its value in quotes", Effect.UNKNOWN)
 
 
 def _is_lasting(queue: JsonObject) -> bool:

@@ -14,7 +14,7 @@ from lab.advice.brokers.valkey.admission import OTHER_NAME, admission_mistakes, 
 from lab.advice.brokers.valkey.detection_patterns import SIGNS
 from lab.advice.brokers.valkey.loopback import unjudged_loopback
 from lab.advice.brokers.valkey.needed_commands import RENAME, SENTINEL_RENAME, SERVER_RENAME
-from lab.advice.brokers.valkey.start_checks import line_problem
+from lab.advice.brokers.valkey.start_checks import line_problem, overridden_problem
 from lab.advice.brokers.valkey.stated_nodes import places_of
 from lab.advice.brokers.valkey.vendor_keys import OF_SENTINELS, OF_SERVERS
 from lab.advice.config_parsing.candidate_files import candidates, may_be_configuration
@@ -23,9 +23,18 @@ from lab.advice.config_parsing.identities import is_literal
 from lab.advice.config_parsing.includes import included_file
 from lab.advice.config_parsing.inventory import Description, Guess, NodeValue, RefusedLine, TopicId, node_values
 from lab.advice.config_parsing.ledger import Effect
-from lab.advice.config_parsing.plain_values import is_surely_key
+from lab.advice.config_parsing.plain_values import has_stray_signs, is_surely_key
 from lab.advice.config_parsing.refused_lines import note_refused
-from lab.advice.config_parsing.setting_rules import ADDRESSES, LOGGING, NAMES, PATHS, RUNS_CODE, SECURITY, Rules
+from lab.advice.config_parsing.setting_rules import (
+    ADDRESSES,
+    LOGGING,
+    NAMES,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Rules,
+    matching,
+)
 from lab.advice.config_parsing.unwrapping import BeyondLab
 from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.errors import SetupError
@@ -190,6 +199,8 @@ def _lines(reading: Reading, file: TextFile, seen: list[TextFile], problems: lis
         except ValueError as error:
             problems.append(f"{file.where(number)}: {error}")
             continue
+        if words[0].lower() == "save" and words[1:] in (['""'], ["''"]):  # the server splits a single word again
+            words[1] = ""
         if words[0].lower() == ACL_FILE and words[1:] and (users := _acl_lines(reading, file, words[1])):
             yield from (Line([ACL_FILE, words[1], READ_ACL_FILE], file, number), *users)
             continue
@@ -222,10 +233,17 @@ def _acl_lines(reading: Reading, naming: TextFile, path: str) -> list[Line]:
 
 
 def _taken_lines(reading: Reading, lines: Sequence[Line]) -> Iterator[Line]:
-    """Yield the lines that a server starts with, and note the others."""
+    """Yield the lines that a server starts with, and note the others. It also checks lines that later ones replace."""
+    last = {usual_key(line.words[0]): line for line in lines}
     for line in lines:
-        if problem := line_problem(reading, line.words):
+        name, value = usual_key(line.words[0]), _value(line.words[1:])
+        is_overridden = line is not last[name] and name in OF_SERVERS and not matching(RULES.replaced, name)
+        problem = line_problem(reading, line.words)
+        if problem := problem or (overridden_problem(reading, name, value) if is_overridden else ""):
             note_refused(reading, RefusedLine(line.file.place(line.number), problem))
+        elif is_overridden and has_stray_signs(value):
+            entry = Entry(line.words[0], value, line.file, line.number)
+            reading.drop(name, entry, "the server reads the signs around its value as a part of it", Effect.UNKNOWN)
         else:
             yield line
 

@@ -5,11 +5,13 @@ from collections.abc import Sequence
 from typing import Final
 
 from lab.advice.config_parsing.file_reading import Reading
+from lab.advice.config_parsing.plain_values import has_placeholder
 from lab.advice.config_parsing.refused_lines import Allowed, spelling_problem, value_problem
 from lab.plan.settings.declared import Scope
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SENTINEL, usual_key
 
 _COUNT: Final = Allowed(r"0|[1-9]\d*", "a whole number from 0 on, without a sign or a zero in front")
+_SWITCH: Final = Allowed("yes|no", "yes or no")
 _ALLOWED: Final = {
     "appendfsync": Allowed("always|everysec|no", "always, everysec or no"),
     "maxmemory": Allowed(r"\d+([kmg]?b|[kmg])?", "a size such as 2gb, without a blank"),
@@ -22,6 +24,15 @@ _ALLOWED: Final = {
     "min-replicas-max-lag": _COUNT,
     "replica-priority": _COUNT,
 }
+
+
+def overridden_problem(reading: Reading, name: str, value: str) -> str:
+    """Return why a server refuses a value although a later line replaces it; empty if it does not, or may not."""
+    default = reading.settings.default(name) if name in DECLARED else None
+    allowed = _SWITCH if default and default.text in ("yes", "no") else _ALLOWED.get(name)
+    if allowed is None or not value or has_placeholder(value) or reading.is_overruled(name):
+        return ""
+    return "" if re.fullmatch(allowed.pattern, value.lower()) else f"{name} takes only {allowed.words}"
 
 
 def line_problem(reading: Reading, words: Sequence[str]) -> str:

@@ -10,7 +10,7 @@ from typing import Final
 from lab.advice.brokers.kafka.configuration.kinds import SERVER_KEYS, TOPIC_KEYS, properties_of
 from lab.advice.brokers.kafka.configuration.spring import Side, spring_clients
 from lab.advice.brokers.kafka.libraries import KAFKA_CLIENTS, LIBRDKAFKA
-from lab.advice.brokers.kafka.vendor_keys import OF_JAVA_CLIENTS, OF_LIBRDKAFKA
+from lab.advice.brokers.kafka.vendor_keys import NUMBERS, OF_JAVA_CLIENTS, OF_LIBRDKAFKA
 from lab.advice.config_parsing.file_reading import Part, Reading
 from lab.advice.config_parsing.inventory import Client, signature
 from lab.advice.config_parsing.ledger import Effect
@@ -45,6 +45,7 @@ RULES: Final = Rules(
     harmless=r"metrics?\..*|enable\.metrics\.push|group\.instance\.id|(enable\.)?(ssl|sasl|sparse)\..*"
     r"|enable\.partition\.eof|max\.in\.flight\..*",
     is_listed=OF_JAVA_CLIENTS.__contains__,
+    numbers=NUMBERS,
 )
 _BEARING: Final = (RULES.matters, r"max\.poll\..*", *RULES.left_out.values())
 _ONLY_LIBRDKAFKA: Final = OF_LIBRDKAFKA - OF_JAVA_CLIENTS
@@ -71,6 +72,8 @@ ADVISED: Final = {
 def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Sequence[TextFile]) -> None:
     """Put the settings of the clients into the plan, and list each for the audit."""
     parts = [properties_of(reading, file, is_of_client=True) for file in properties]
+    for part in parts:
+        _name_foreign_start(reading, part)
     libraries = {part.file: _library_of(part) for part in parts}
     plain = [_with_java_names(reading, part) for part in parts if part.entries]
     sides = [*spring_clients(reading, spring, {side for part in plain for side in _sides(part)})]
@@ -96,6 +99,20 @@ def _library_of(part: Part) -> Library:
     return (
         LIBRDKAFKA if part.entries.keys() & _ONLY_LIBRDKAFKA and not part.entries.keys() & _ONLY_JAVA else KAFKA_CLIENTS
     )
+
+
+def _name_foreign_start(reading: Reading, part: Part) -> None:
+    """Name a value of auto.offset.reset that only the other library takes, if the keys of a file show its own."""
+    library = _library_of(part)
+    entry = part.entries.get("auto.offset.reset")
+    is_known = library is LIBRDKAFKA or part.entries.keys() & _ONLY_JAVA
+    foreign = (
+        r"(?i)none|by_duration:.*"
+        if library is LIBRDKAFKA
+        else r"smallest|beginning|largest|end|error|[a-z]*[A-Z][A-Za-z]*"
+    )
+    if entry and is_known and re.fullmatch(foreign, entry.value):
+        reading.name_unjudged(entry.key, entry, "this client has no such value", Effect.UNKNOWN)
 
 
 def _with_java_names(reading: Reading, part: Part) -> Part:
@@ -206,12 +223,15 @@ def _apply(reading: Reading, side: str, parts: Sequence[Part], of_librdkafka: Co
         entries = {name: entry for name, entry in part.entries.items() if not other.fullmatch(name)}
         if (transactional := entries.pop("transactional.id", None)) and transactional.value:
             reading.cannot_build(transactional.where, "the lab cannot build a transactional producer")
-        if "acks" in entries:
-            entries["acks"] = entries["acks"]._replace(value=_same_acks(entries["acks"].value.lower()))
+        if acks := entries.get("acks"):
+            if part.file not in of_librdkafka and acks.value != "all" and acks.value.lower() == "all":
+                reading.name_unjudged(acks.key, acks, "Java takes `all` only in lower case", Effect.UNKNOWN)
+            entries["acks"] = acks._replace(value=_same_acks(acks.value.lower()))
         refused = ("0", "1") if part.file in of_librdkafka else ("0",)  # the plan's checks refuse acks=1 for Java
-        if side == "producer" and part.value("enable.idempotence") == "true" and part.value("acks") in refused:
+        needs = "acks=all" if part.value("acks") in refused else "retries" if part.value("retries") == "0" else ""
+        if side == "producer" and part.value("enable.idempotence") == "true" and needs:
             entry = part.entries["enable.idempotence"]
-            reading.name_unjudged(entry.key, entry, "a producer refuses it without acks=all", Effect.UNKNOWN)
+            reading.name_unjudged(entry.key, entry, f"a producer refuses it without {needs}", Effect.UNKNOWN)
         its_rules = for_librdkafka if part.file in of_librdkafka else rules
         kept = {
             f"{side}.{name}" if SHARED_KEYS.fullmatch(name) else name: entry

@@ -23,7 +23,7 @@ from lab.advice.brokers.kafka.configuration.nodes import (
     voter_count,
 )
 from lab.advice.brokers.kafka.start_checks import line_problem
-from lab.advice.brokers.kafka.vendor_keys import OF_BROKERS
+from lab.advice.brokers.kafka.vendor_keys import NUMBERS, OF_BROKERS
 from lab.advice.config_parsing.file_reading import Entry, Part, Reading, without
 from lab.advice.config_parsing.inventory import NodeValue, node_values
 from lab.advice.config_parsing.mentions import LOOPBACK
@@ -72,6 +72,7 @@ RULES: Final = Rules(
     r"|replica\.fetch\.((response\.)?max|min)\.bytes|num\.replica\..*|group\.(share|streams)\..*|log\.cleaner\..*"
     r"|group\.initial\.rebalance\.delay\.ms|metadata\.max\.retention\..*|max\.incremental\.fetch\..*",
     is_listed=OF_BROKERS.__contains__,
+    numbers=NUMBERS,
 )
 
 

@@ -9,7 +9,10 @@ from typing import Final
 from urllib.parse import unquote
 
 from lab.advice.brokers.nats.configuration import DEFAULT_STORE
+from lab.advice.brokers.nats.vendor_keys import OPTIONS
 from lab.advice.config_parsing.container_servers import Images, Server, option_of
+from lab.advice.config_parsing.ledger import Effect, Unjudged, omissions_of
+from lab.advice.findings.omission import digest_of
 from lab.advice.formats.docker_run import SCRIPTS
 from lab.plan.settings.deployment import Ready
 from lab.plan.settings.formats.placed_texts import Placed, text_of
@@ -32,6 +35,8 @@ def _read(server: Server) -> None:
         if not _describe_cluster_node(options):
             server.roles = ()
             return
+    if server.has_vendors_image or start.calls(IMAGES.program):
+        server.omissions += omissions_of([*_unknown_options(options)])
     path = _path(server, options)
     files = dict[str, list[Placed]]()
 
@@ -56,9 +61,23 @@ def _read(server: Server) -> None:
     blocks = (jetstream_block(table), table)
     stores = [str(block[key]) for block in blocks for key in ("store_dir", "storedir", "store") if key in block]
     store = option_of(options, "sd", "store_dir")
+    if store and stores:
+        why = "the file has store_dir, too, and nats-server refuses a second one"
+        server.omissions += omissions_of(
+            [Unjudged("--store_dir", why, Effect.UNKNOWN, store.place, digest_of(store.text))]
+        )
     server.stores = [store.text if store else [*stores, DEFAULT_STORE][0]]
     _link(server, options, table.get("cluster"))
     server.take_version((2,))
+
+
+def _unknown_options(options: Sequence[Placed]) -> Iterator[Unjudged]:
+    """Yield the options that the server lacks. A word behind an option may be its value, such as a password."""
+    for before, word in zip([None, *options], options, strict=False):
+        is_value = before is not None and before.text.lstrip("-") in ("pass", "auth", "user")
+        if (found := re.match(r"--?([A-Za-z][\w-]*)(?:=|$)", word.text)) and found[1] not in OPTIONS and not is_value:
+            why = "nats-server has no such option"
+            yield Unjudged(found[0].rstrip("="), why, Effect.UNKNOWN, word.place, digest_of(word.text))
 
 
 def _describe_cluster_node(options: Sequence[Placed]) -> bool:

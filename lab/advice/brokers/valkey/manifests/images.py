@@ -143,7 +143,9 @@ def of_arguments(arguments: Sequence[Placed]) -> Iterator[Placed]:
     """Yield the lines that mean the same as the arguments: first the file, then each option."""
     options: list[list[Placed]] = []
     for word in arguments:
-        if word.text.startswith("--"):
+        # With a blank behind its name, an option takes the next word for its value, whatever that is.
+        awaits_value = bool(options) and not options[-1][1:] and re.fullmatch(r"\S+ ", options[-1][0].text)
+        if word.text.startswith("--") and not awaits_value:
             options.append([word])
         elif options and not (options[-1][0].text == "--sentinel" and word.text.endswith(".conf")):
             options[-1].append(word)

@@ -104,7 +104,10 @@ def test_a_made_up_key_is_named_among_hundreds_of_topics(tmp_path):
         ("nats", stream('"Persist_Mode": "async"'), 3),  # Go reads JSON in any case
         ("nats", ("billing.json", '"stream_name"', '"ack_policy": "none", "stream_name"'), 3),
         ("nats", consumer('"colour": "red"'), 0),
+        ("nats", consumer('"max_deliver": "-1"'), 3),
+        ("nats", stream('"discard": null'), 3),
         ("rabbitmq", ("rabbitmq.conf", "", f"quorum_queue.{MADE_UP} = 7"), 3),
+        ("rabbitmq", ("definitions.json", '"durable": true', '"durable": "true"'), 3),
         ("rabbitmq", ("rabbitmq.conf", "", "raft.wal_max_size_bytes = 64000000"), 0),
     ],
 )

@@ -6,6 +6,8 @@ import pytest
 
 from lab.advice.discovery.reading import read_configuration
 from lab.errors import PlanError
+from lab.plan.settings.formats.compose_files import services_in
+from lab.plan.settings.formats.compose_projects import Projects
 from lab.plan.settings.formats.entries import FormatError
 from lab.plan.settings.formats.env_files import variables_in
 from lab.plan.settings.formats.text_files import TextFile
@@ -193,3 +195,25 @@ def test_a_baseline_names_the_line_that_has_changed(tmp_path, edit, what, where)
     result = audited(edited(tmp_path / "new", "rocketmq", edit), "--baseline", EXAMPLES / "rocketmq")[1]
     (finding,) = (one for one in result["regressions"] if one["id"] == "promises-less")
     assert (what in finding["what"], finding["where"]) == (True, where)
+
+
+@pytest.mark.parametrize(("earlier", "code"), [("no", 0), ("true", 1), ("no # a cache", 1), ("no\u3000", 1)])
+def test_valkey_checks_a_line_that_a_later_one_replaces(tmp_path, earlier, code):
+    edit = ("valkey.conf", "appendonly yes", f"appendonly {earlier}\nappendonly yes")
+    findings = audited(edited(tmp_path / "files", "valkey", edit))[1]["findings"]
+    assert sum("appendonly takes only yes or no" in one["what"] for one in findings) == code
+
+
+@pytest.mark.parametrize(
+    ("lines", "code"),
+    [("acks=ALL", 3), ("linger.ms=5 # soon", 3), ("enable.idempotence=true\nretries=0", 3), ("linger.ms=5", 0)],
+)
+def test_a_file_that_the_java_producer_refuses_does_not_pass(tmp_path, lines, code):
+    assert audited(edited(tmp_path / "files", "kafka", ("producer*", "", lines)))[0] == code
+
+
+@pytest.mark.parametrize(("form", "value"), [("", "1"), (", format: raw", '"1" # $one')])
+def test_a_raw_env_file_keeps_its_quotes_and_comments(form, value):
+    text = f"services:\n  mq: {{image: apache/kafka, env_file: [{{path: mq.env{form}}}]}}\n"
+    (service,) = services_in(Projects([TextFile("compose.yml", text), TextFile("mq.env", 'RF="1" # $one\n')]))
+    assert service.containers[0].variables["RF"].text == value
