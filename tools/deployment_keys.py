@@ -84,7 +84,8 @@ def list_text(paths: Sequence[Path]) -> str:
             names[text] = f"{key}.{1 + sum(name.rpartition('.')[0] == key for name in names.values())}"
         return names[text]
 
-    entries = {kind: members(tree, kind) for kind, tree in (kinds | {ENVELOPE: envelope | {"spec": {}}}).items()}
+    kinds[ENVELOPE] = {**envelope, "spec": {}}
+    entries = {kind: members(tree, kind) for kind, tree in kinds.items()}
     entries |= {name: text for text, name in names.items()}
     wrapper = textwrap.TextWrapper(120, subsequent_indent="    ", break_long_words=False, break_on_hyphens=False)
     return HEAD + "".join(f"{wrapper.fill(f'{name}: {text}')}\n" for name, text in sorted(entries.items()))
