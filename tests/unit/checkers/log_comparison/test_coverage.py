@@ -79,7 +79,7 @@ def exported(draw, files, columns, time):
 
 PLACE = ["topic", "brokerName", "queueId"]
 SENT_COLUMNS = [[*PLACE, "time"], PLACE, ["topic", "queueId"], ["topic", "brokerName"], []]
-"""Times without partitions are left out: a single missing message is a loss there, see `test_logs_without_partitions`."""
+"""Times without partitions are left out: one missing message is a loss there, see `test_logs_without_partitions`."""
 SEEN_COLUMNS = [[*PLACE, "time"], PLACE, ["queueId"], ["time"], []]
 SEEDS = sampled(range(examples(25, 400)), quick=5)
 
