@@ -8,9 +8,11 @@ from typing import Final, NamedTuple
 import msgspec
 import numpy as np
 
-from checkers.checks.service.measured_outages import measured_outages
 from checkers.explanation.election_delays import LEAST_DELAY_NS, ElectionDelays
+from checkers.facts.availability.run_availability import availability_of
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
+from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.leaders.leaderships import Leadership, leaderships
 from checkers.facts.run_length import without_last_failures
@@ -51,6 +53,7 @@ class _Outage(NamedTuple):
     end: int
     possible_end: int
     seconds: Interval
+    faults: tuple[RecordedFault, ...]  # its own, and then those that met it
 
 
 class _Courses:
@@ -152,11 +155,15 @@ class _Courses:
         rto = row.rto
         if not rto or not rto["certain"]:
             return []
-        own = [one for one in measured_outages(self._facts) if one.scope.name == rto["scope"] and row.id in one.faults]
+        of_sends = availability_of(self._facts).outages_of(Direction.SEND)
+        own = [one for one in of_sends if one.timeline.name == rto["scope"] and one.fault]
         begin, end = (round(seconds * 1e9) for seconds in rto["certain"])
         outages = []
         for one in own:
-            outage = _Outage(one.group, *one.outage.certain_span, one.outage.possible_end, one.interval)
+            faults = tuple(filter(None, (one.fault, *one.other_faults)))
+            if all(fault.id != row.id for fault in faults):
+                continue
+            outage = _Outage(one.timeline.group, *one.certain, one.possible[1], one.interval, faults)
             if outage.begin < end and begin < outage.end and (outage.seconds[1] is None) == (rto["rto"][1] is None):
                 outage = outage._replace(begin=begin, end=end, seconds=(rto["rto"][0], rto["rto"][1]))
             outages.append(outage)
@@ -209,12 +216,21 @@ class _Courses:
         return [one for one in self._new_leaderships(group, during) if one.node != former]
 
     def _after_election(self, fault: RecordedFault, group: str, outage: _Outage) -> AfterElection | None:
-        """Return both parts of an outage that went on after its last election; None if it did not."""
+        """Return both parts of an outage that went on after its last election; None if it did not, or if another of its
+        faults has caused that election."""
         begin, end = outage.begin, outage.end
         least_s = max(LEAST_DELAY_NS, self._facts.history.meta.operation_timeout_ns) / 1e9
         elected = self._new_leaderships(group, (begin, end))
         if not elected or (after_s := self._seconds((elected[-1].first, end))) <= least_s:
             return None
+        former = self._leader_at(group, elected[-1].first)
+        causes = (
+            one for one in outage.faults if one.inject_begin <= elected[-1].first and not one.has(Effect.PROMOTES)
+        )
+        cause = next((one for one in reversed([*causes]) if former in one.targets), outage.faults[0])
+        if cause is not fault:
+            return None
+        begin = max(begin, fault.inject_begin)
         return AfterElection(
             leader=elected[-1].node,
             until_election_s=self._seconds((begin, elected[-1].first)),

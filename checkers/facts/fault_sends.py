@@ -6,10 +6,10 @@ from typing import Final
 import msgspec
 import numpy as np
 
+from checkers.facts.availability.outages import MIN_OUTAGE_NS
 from checkers.facts.facts import Facts
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.risk_windows import RiskWindow, Stopped
-from checkers.facts.service.outages import MIN_OUTAGE_NS
 from checkers.history.columns import INFO, NEVER, History, Int, Mask
 
 LATENCY_SAMPLE_SIZE: Final = 50

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import takewhile
 
+from checkers.history.gaps import longest_gap_s
 from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
 from checkers.programs.groups import (
     consumers_by_groups,
@@ -41,7 +42,7 @@ from checkers.programs.result import (
     doubt,
 )
 from checkers.programs.risks import fault_risks, risk_findings, waits_of
-from checkers.programs.standstill import is_served_during, late_consumers, longest_silence_s
+from checkers.programs.standstill import is_served_during, late_consumers
 from checkers.programs.stops import idle_stop_findings, unrepeated_findings
 from checkers.programs.stored_keys import StoredKeys
 from checkers.programs.unhandled import UnhandledKeys
@@ -254,7 +255,7 @@ class FlowJudgement:
         if self._recording.last_crash_ns:
             times_ns = [t_ns for t_ns in times_ns if t_ns <= until_ns]
         held_ns = [(stop.t_ns - stop.took_ns, stop.t_ns) for stop in self._stops]
-        return longest_silence_s(times_ns, since_ns, until_ns, held_ns)
+        return longest_gap_s(times_ns, (since_ns, until_ns), held_ns)
 
     def _fault_risks(self) -> list[FaultRisk]:
         """Return for each fault whether it has put messages at risk, and if not, why.

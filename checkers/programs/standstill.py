@@ -86,20 +86,6 @@ def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], se
     return None
 
 
-def longest_silence_s(
-    times_ns: Sequence[int], since_ns: int, until_ns: int, excused_ns: Sequence[tuple[int, int]] = ()
-) -> float | None:
-    """Return the longest time between two keys, of those that end after ``since_ns`` and begin before ``until_ns``.
-    ``times_ns`` are their rising times, and the spans ``excused_ns`` do not count. None if there is no such pair."""
-    pauses_ns = (
-        later - earlier - sum(max(0, min(later, end) - max(earlier, begin)) for begin, end in excused_ns)
-        for earlier, later in pairwise(times_ns)
-        if later > since_ns and earlier < until_ns
-    )
-    longest_ns = max(pauses_ns, default=None)
-    return None if longest_ns is None else round(longest_ns / 1e9, 3)
-
-
 def is_served_during(fault: FaultTimes, times_ns: Sequence[int]) -> bool:
     """Return whether the cluster served a program during a fault: one of the times at which it printed a message key
     lies in the fault's first half.

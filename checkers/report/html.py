@@ -42,6 +42,7 @@ from checkers.report.terminal import (
     claims_text,
     count_label,
     downtime_text,
+    further_outage_cells,
     loss_text,
     own_nodes_text,
     recovery_text,
@@ -50,7 +51,7 @@ from checkers.results.call_results import CALL_GATES
 from checkers.results.fault_row import FaultRow
 from checkers.results.remarks import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
-from checkers.results.summary import idle_suffix, outage_text, time_away
+from checkers.results.summary import further_outages, idle_suffix, outage_text, time_away
 from checkers.results.verdict import Anomaly, Record, Severity, Validity, Verdict
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped
@@ -346,6 +347,7 @@ def render_html(
             fate_columns=fate_columns(_promised(verdict)),
             downtime_heading=marked("downtime", Figure.DOWNTIME, verdict.remarks),
             faults=[_fault(fault, verdict.words, folder, stops) for fault in verdict.fault_rows],
+            further_outages=list(further_outage_cells(verdict)),
             other_stops=[stop for stop in stops if not stop.fault],
             checks=[_check(history, record, verdict.words) for record in verdict.records],
             facts=_run_properties(history, verdict, description, changed),
@@ -397,7 +399,7 @@ def outage_bands(verdict: Verdict) -> list[OutageBand]:
     """Return the chart's bands for all outages, in time order. Outages with one span share a band, and so does
     the rest of an outage that a later fault has met."""
     by_span: dict[tuple[float, float], OutageBand] = {}
-    for downtime in verdict.downtimes:
+    for downtime in (*verdict.downtimes, *further_outages(verdict.outages)):
         for band in _bands_of_downtime(downtime):
             by_span.setdefault(band.span, band)
     bands = [by_span[span] for span in sorted(by_span)]

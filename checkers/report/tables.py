@@ -9,7 +9,7 @@ from checkers.declarations.check_names import CheckCode
 from checkers.declarations.words import Words
 from checkers.results.figure_names import ABOVE
 from checkers.results.remarks import Figure, marked
-from checkers.results.summary import NO_FAULT_CELL, idle_suffix, outage_text, time_away
+from checkers.results.summary import further_outages, idle_suffix, onset_of_record, onset_text, outage_text, time_away
 from checkers.results.verdict import Verdict
 from checkers.text.formatting import term_text
 
@@ -279,7 +279,8 @@ def _outages(verdict: Verdict) -> Table:
     names = fault_names(verdict)
     of_faults = _details(verdict, CheckCode.RECOVERY_TIME).get("service", {})
     outages = [(names.get(fault, fault), row) for fault, row in of_faults.items()]
-    outages += [(NO_FAULT_CELL, row) for row in verdict.outages_without_fault]
+    further = further_outages(verdict.outages)
+    outages += [(onset_text(onset_of_record(row), names.get(row.get("fault", ""), "")), row) for row in further]
     table_rows = [
         (name, row["scope"].removeprefix("send").strip() or "all", _span(row["certain"]),
          _span(row["possible"]), outage_text(time_away(row)) + idle_suffix(row))
@@ -293,7 +294,7 @@ def _outages(verdict: Verdict) -> Table:
         "possibly down",
         "downtime",
     )
-    note = "An outage that overlaps several faults stands beside each of them, so the rows do not add up."
+    note = "A fault that met the outage of another one repeats it, so the rows do not add up."
     return Table("Downtime of each fault", head, tuple(table_rows), note=note)
 
 

@@ -1,6 +1,6 @@
 """Renders the report of a run for a terminal: what was promised, the faults, the checks, and the verdict."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import compress
 from typing import Any, Final
 
@@ -13,7 +13,17 @@ from checkers.results.excuses import Excuse
 from checkers.results.fault_row import FaultRow, Proof
 from checkers.results.remarks import OWN_NODES, Figure, marked
 from checkers.results.risk import NO_RISK_CELL
-from checkers.results.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
+from checkers.results.summary import (
+    IDLE_CELL,
+    Onset,
+    RecoveryState,
+    further_outages,
+    idle_suffix,
+    onset_of_record,
+    onset_text,
+    outage_text,
+    time_away,
+)
 from checkers.results.verdict import Metric, Record, Severity, Validity, Verdict, call_result_of
 from checkers.text.escaping import visible_line
 from checkers.text.tables import column_widths, render_columns
@@ -116,11 +126,36 @@ def recovery_text(row: Mapping[str, Any] | None) -> str:
         return f"none seen ({figure})" if away[1] else "none seen"
     if row.get("state") == RecoveryState.NEVER_BACK:
         return f"not back ({figure})"
-    return f"{figure}, same outage" if row.get("shared_with") or row.get("with_later_faults") else figure
+    return f"{figure}, same outage" if is_same_outage(row) else figure
+
+
+def is_same_outage(row: Mapping[str, Any]) -> bool:
+    """Tell whether a fault's downtime repeats that of another fault. Earlier releases did not say whose it is."""
+    if "began_after" in row:
+        return bool(row["began_after"] == Onset.OTHER_FAULT)
+    return bool(row.get("shared_with") or row.get("with_later_faults"))
+
+
+def extent_text(row: Mapping[str, Any] | None, words: Words) -> str:
+    """Return what follows a fault's downtime: what was down, and whether that began only after the healing."""
+    if row is None or served_until_text(row):
+        return ""
+    downtime = downtime_of(row)
+    is_late = "is_longest" not in row and row.get("began_after") == Onset.HEALING
+    return ", ".join(filter(None, (downtime and downtime.label(words), onset_text(Onset.HEALING) * is_late)))
+
+
+def further_outage_cells(verdict: Verdict) -> Iterator[tuple[str, str, str]]:
+    """Yield for each outage that is no fault's downtime after what it began, when it was, and its length."""
+    titles = {fault.id: fault.title for fault in verdict.fault_rows} if len(verdict.faults) > 1 else {}
+    for outage in further_outages(verdict.outages):
+        begin, end = outage["certain"]
+        onset = onset_text(onset_of_record(outage), titles.get(outage.get("fault", ""), ""))
+        yield onset, f"{begin:.1f}–{end:.1f} s", downtime_text(outage, verdict.words)
 
 
 def served_until_text(row: Mapping[str, Any] | None) -> str:
-    """Return what stands in place of a downtime that began only with a later fault; empty for any other."""
+    """Return what stands in place of a downtime that began only with a later fault, as earlier releases stored it."""
     return f"began only at {row['served_until']:.1f} s" if row and "served_until" in row else ""
 
 
@@ -128,9 +163,7 @@ def downtime_text(row: Mapping[str, Any] | None, words: Words) -> str:
     """Return a recovery time of the fault table as text, followed by what was down."""
     if served := served_until_text(row):
         return served
-    downtime = downtime_of(row)
-    label = downtime.label(words) if downtime else ""
-    return f"{recovery_text(row)}, {label}" if label else recovery_text(row)
+    return ", ".join(filter(None, (recovery_text(row), extent_text(row, words))))
 
 
 def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
@@ -165,7 +198,7 @@ def _proof_text(fault: FaultRow) -> str:
 
 def _render_faults(verdict: Verdict, width: int) -> list[str]:
     """Return the table of faults, without the columns of checks that have not run, as when only one was asked for."""
-    if not verdict.faults:
+    if not verdict.faults and not verdict.outages:
         return ["Faults: none", ""]
     rows = []
     for fault in verdict.fault_rows:
@@ -184,6 +217,7 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
                 NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, verdict.words),
             ]
         )
+    rows += [[onset, "", when, "", length, ""] for onset, when, length in further_outage_cells(verdict)]
     downtime = marked("downtime", Figure.DOWNTIME, verdict.remarks)
     # A verdict does not count by fault the keys that a user's consumers have dropped; its finding names those stops.
     lost = "lost by brokers" if verdict.subject and verdict.summary.never_handled else "lost"

@@ -3,7 +3,7 @@ shells."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 from typing import Any, Final
 
 from checkers.results.call_results import CallResult
@@ -38,9 +38,22 @@ class RecoveryState:
     CENSORED: Final = "censored"  # only in verdicts of earlier releases
 
 
+class Onset(StrEnum):
+    """The values of `began_after` in the record of an outage."""
+
+    INJECTION = "injection"
+    HEALING = "healing"
+    OTHER_FAULT = "other fault"  # only in the downtime of a fault that has met an outage of another one
+    NO_FAULT = "no fault"
+    MACHINE = "machine"  # no fault, and this machine stalled for most of it
+
+
 RECOVERY_VERSION: Final = 3
 """The version of the check recovery-time. Version 1 took weaker answers than SEND_OK for service. Versions 1 and 2 cut
 an outage at the healing and at the next fault (the state `censored`)."""
+
+OUTAGES: Final = "outages"
+"""The key in the details of recovery-time with all notable outages of sends."""
 
 OUTAGES_WITHOUT_FAULT: Final = "outages without fault"
 """The key in the details of recovery-time with the outages of sends that belong to no fault."""
@@ -294,6 +307,10 @@ class Summary:
     `scope`, `state`, `rto`, `certain`, `possible` and `down`."""
     logs_at_s: float | None = None
     """The second of the run at which its logs may tell why a harm happened, for `lab logs --at`."""
+    outages: tuple[dict[str, Any], ...] = field(default=(), hash=False)
+    """Each outage of sends that may have lasted a second, in the order of time. Besides the keys of
+    `outages_without_fault`, it has its `fault` or null, `is_longest` if it is a fault's downtime, and `began_after`:
+    `injection`, `healing`, `no fault`, or `machine` if this machine stalled."""
 
     def __post_init__(self) -> None:
         """Keep `sentences` in step with `why`, which a caller may give or replace alone."""
@@ -346,6 +363,7 @@ class Summary:
             **({"consumer_standstill_s": list(self.consumer_standstill_s)} if self.consumer_standstill_s else {}),
             **({"consumer_standstill_from_s": stalled_s} if stalled_s is not None else {}),
             **({"outages_without_fault": list(self.outages_without_fault)} if self.outages_without_fault else {}),
+            **({"outages": list(self.outages)} if self.outages else {}),
             **({"causes": [cause.to_json() for cause in self.causes]} if self.causes else {}),
             **({"known_losses": list(self.known_losses)} if self.known_losses else {}),
             **({"unexplained_checks": list(self.unexplained_checks)} if self.unexplained_checks else {}),
@@ -383,6 +401,25 @@ def worst_recovery(recoveries: Iterable[Mapping[str, Any] | None]) -> Interval |
         for interval, rto in zip(away, measured, strict=True)
     )
     return lower, None if endless or lower > upper else upper
+
+
+def further_outages(outages: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return those of a run's `outages` that are no fault's downtime, and so need a row of their own."""
+    return [outage for outage in outages if not outage.get("is_longest")]
+
+
+def onset_of_record(outage: Mapping[str, Any]) -> Onset:
+    """Tell after what one of a run's `outages` began. Earlier releases listed only those without a fault."""
+    return Onset(outage.get("began_after", Onset.NO_FAULT))
+
+
+def onset_text(onset: Onset, fault: str = "") -> str:
+    """Return after what a further outage began, as a table has it. `fault` is needed only if a run has several."""
+    if onset is Onset.HEALING:
+        return f"after the healing of the {fault}" if fault else "after the healing"
+    if onset is Onset.INJECTION:
+        return f"after the {fault or 'injection'}"
+    return "this machine stalled" if onset is Onset.MACHINE else NO_FAULT_CELL
 
 
 def time_away(rto: Mapping[str, Any]) -> Interval:

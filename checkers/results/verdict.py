@@ -27,6 +27,7 @@ from checkers.results.linearizability_result import Linearizability
 from checkers.results.reasons import Reason, ReasonKind, Sentence, SentenceKind, json_of, texts_of
 from checkers.results.remarks import Remark, is_remarked
 from checkers.results.summary import (
+    OUTAGES,
     OUTAGES_WITHOUT_FAULT,
     VERDICT_EXIT,
     Cause,
@@ -457,6 +458,12 @@ class Verdict:
         return () if recovery is None else tuple(recovery.details.get(OUTAGES_WITHOUT_FAULT, ()))
 
     @property
+    def outages(self) -> tuple[dict[str, Any], ...]:
+        """Return every outage of sends that may have lasted a second, each with the `fault` after which it began."""
+        recovery = self.record("recovery-time")
+        return () if recovery is None else tuple(recovery.details.get(OUTAGES, self.outages_without_fault))
+
+    @property
     def downtimes(self) -> tuple[dict[str, Any], ...]:
         """Return the `rto` of each fault that has one, and then the outages without a fault."""
         return (*(fault.rto for fault in self.fault_rows if fault.rto), *self.outages_without_fault)
@@ -493,6 +500,7 @@ class Verdict:
             undecided=counts.get("lost (undecided)", 0) if sent else None,
             rto_s=worst_recovery(self.downtimes),
             outages_without_fault=self.outages_without_fault,
+            outages=self.outages,
             why=self.told or self.why,
             advice=self.advice,
             edits=self.edits,

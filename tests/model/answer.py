@@ -25,6 +25,7 @@ from lab.recording.merge import merge_journals
 from lab.stages.results.judged_run import judge_run
 from lab.stages.results.outcome import read_outcome
 from lab.stages.results.trusted_code import code_of_plan
+from tests.outage_recount import disagreements
 from tests.released.findings import assert_no_release_overlooks
 
 NO_CAUSE = "unknown"
@@ -73,6 +74,7 @@ class Answer:
     is_excused_by_search: bool  # it is invalid, and a search passes if it does not fail again
     takeovers: tuple[NamedTakeover, ...] = ()
     onsets: tuple[OutageOnset, ...] = ()
+    recount: tuple[str, ...] = ()  # how a second count of the outages disagrees
 
     @property
     def advised_settings(self):
@@ -120,6 +122,7 @@ def answer_about(run):
         and _is_excused_by_search(run),
         takeovers=tuple(_takeovers(facts)),
         onsets=tuple(_onsets(facts, verdict)),
+        recount=tuple(disagreements(history, verdict.outages, verdict.faults)),
     )
 
 

@@ -6,7 +6,7 @@ import re
 from checkers.facts.queues.backlogs import UNDER_WAY_NS
 from tests.model.answer import NO_CAUSE
 from tests.model.courses import wrong_courses
-from tests.model.downtime import wrong_downtimes, wrong_standstills
+from tests.model.downtime import wrong_downtimes, wrong_outages, wrong_standstills
 from tests.model.record import KILL, ON_THE_WAY, POWER, TAKEOVER
 from tests.model.scenario import (
     COPY,
@@ -226,6 +226,7 @@ COMPARISONS = (
     wrong_expired,
     wrong_words_about_late_messages,
     wrong_downtimes,
+    wrong_outages,
     wrong_courses,
     wrong_standstills,
     wrong_faults,

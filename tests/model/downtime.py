@@ -59,6 +59,28 @@ def wrong_downtimes(truth, answer):
             )
 
 
+def wrong_outages(truth, answer):
+    """The list of all outages agrees with a second count. Each lies in a period in which the model may not have served,
+    and each long period in which it did not serve, and sends failed or waited, is in the list."""
+    record = truth.record
+    yield from (("outage miscounted", sentence) for sentence in answer.recount)
+    impaired = impaired_periods(record)
+    for outage in answer.summary.outages:
+        begin_s, end_s = outage["certain"]
+        around = [period for period in impaired if period.end_s >= begin_s and period.begin_s <= end_s]
+        at_most_s = _longest(record, around, _last_request_s(truth))
+        if outage["rto"][0] > at_most_s + TIMEOUT_S * bool(at_most_s) + TOLERANCE_S:
+            yield "outage too long", f"{outage['rto']} s from {begin_s} s on, in truth at most {at_most_s:.2f} s"
+    listed = [(outage["possible"][0], outage["possible"][1] or inf) for outage in answer.summary.outages]
+    for number, periods in record.down.items():
+        for period in periods:
+            sends = (one.sent_s for one in record.messages.values() if one.partition == number)
+            tried = [at_s for at_s in sends if period.begin_s < at_s < min(period.end_s, record.load.end_s)]
+            is_long = tried and truth.loaded_s(min(tried), max(tried)) > STANDSTILL_S + TOLERANCE_S
+            if is_long and not any(period.overlaps(*span) for span in listed):
+                yield "outage missing", f"partition {number} from {period.begin_s:.2f} to {period.end_s:.2f} s"
+
+
 def impaired_periods(record):
     """Return the periods in which sends may fail or wait, with those as one that the manual counts as one outage."""
     joined = []

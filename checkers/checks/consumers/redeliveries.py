@@ -10,9 +10,9 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.checks.counted_bounds import judged_excess
+from checkers.facts.availability.outages import disruptions
 from checkers.facts.facts import Facts
 from checkers.facts.queues.group_deliveries import deliveries_to, occurrences
-from checkers.facts.service.outages import disruptions
 from checkers.facts.text import value_text
 from checkers.history.columns import FAIL, HANDLE, Int, Mask
 from checkers.results.figure_names import REDELIVERED

@@ -15,16 +15,15 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.checks.declaration import Checker
-from checkers.checks.service.measured_outages import measured_outages
-from checkers.checks.service.outage_scopes import ALL_SENDS
 from checkers.declarations.check_names import CheckCode
+from checkers.facts.availability.outages import STABLE_SERVICE_NS, Outage
+from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.facts import Facts
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.machine.overload import BoundDoubts
 from checkers.facts.machine.stalls import excused_spans
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER, send_answers
 from checkers.facts.service.client_absences import disturbed
-from checkers.facts.service.outages import STABLE_SERVICE_NS, Outage
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.results.figure_names import ABOVE, LAB_WAIT, SEND, UNDISTURBED_SEND
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
@@ -285,9 +284,10 @@ def _recovery_begin_ns(fault: RecordedFault) -> int:
 def _recovery_ends(facts: Facts) -> list[int]:
     """Return for each fault (`facts.windows`) the time by which it was over and sends succeeded again."""
     outages_by_fault: dict[str, list[Outage]] = {fault.id: [] for fault in facts.windows}
-    for one in measured_outages(facts):
-        for fault_id in one.faults if one.scope.name == ALL_SENDS else ():
-            outages_by_fault[fault_id].append(one.outage)
+    availability = availability_of(facts)
+    for outage in availability.by_timeline[availability.sends[0]] if availability.sends else ():
+        for fault in filter(None, (outage.fault, *outage.other_faults)):
+            outages_by_fault[fault.id].append(outage)
     return [
         _end_of_fault_and_outages(fault, outages_by_fault[fault.id], facts.span.load_end) for fault in facts.windows
     ]
@@ -297,7 +297,7 @@ def _end_of_fault_and_outages(fault: RecordedFault, its_outages: list[Outage], l
     """Return when a fault and the outages that were noticed during it, or soon after it, had all ended."""
     fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
     caused = [outage for outage in its_outages if outage.noticed < fault_end + STABLE_SERVICE_NS]
-    outage_ends = [min(outage.possible_end, load_end) for outage in caused]  # nothing is measured after the load
+    outage_ends = [min(outage.possible[1], load_end) for outage in caused]  # nothing is measured after the load
     return max([fault_end, *outage_ends])
 
 

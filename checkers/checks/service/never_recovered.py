@@ -8,27 +8,22 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.checks.service.follower_catch_up import catch_up_text
-from checkers.checks.service.stall_search import (
-    acknowledgement_and_send_times,
-    end_of_fault,
-    last_before,
-)
-from checkers.checks.service.stalls import (
-    Stall,
-    machine_pause_excuse,
-    starvation_excuse,
-)
+from checkers.checks.service.owed_outages import OwedOutage, machine_pause_clause, starvation_clause
 from checkers.declarations.drain_rules import EARLY_END, DrainRule
+from checkers.facts.availability.run_availability import availability_of
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.drain import Step, group_scopes, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
+from checkers.facts.faults.rivals import last_action
 from checkers.facts.machine.stalls import excused_ns, stalled_spans
 from checkers.facts.send_answers import groups_without_promises
 from checkers.facts.serving.node_starts import restarts
 from checkers.facts.serving.participants import participants, promotions
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER
+from checkers.history.gaps import gap_around
 from checkers.history.meta import Meta
 from checkers.results.verdict import Anomaly, Findings, Severity
 
@@ -59,10 +54,10 @@ def _never_ready_anomaly(facts: Facts, group: str) -> Anomaly:
     """Return the finding for a group that did not become ready at the end of the run."""
     text = f"{group} did not become ready after everything was healed: {_readiness_problem(facts, group)}"
     events = facts.drain.failure_events(DrainRule.READY, group_scopes(group))
-    return _never_recovered_anomaly(group, text, doubt=_readiness_doubts(facts, group), events=events)
+    return _never_recovered_anomaly(group, text, doubt=_readiness_clauses(facts, group), events=events)
 
 
-def _readiness_doubts(facts: Facts, group: str) -> str:
+def _readiness_clauses(facts: Facts, group: str) -> str:
     """Return clauses, each after "; ", that tell why a group may not be to blame for not becoming ready."""
     doubts = ""
     if reason := _why_unrecoverable(facts, group):
@@ -96,8 +91,8 @@ def _never_recovered_anomaly(group: str, text: str, *, doubt: str, events: tuple
 
 def _slow_machine_text(facts: Facts, group: str, begin: int, end: int) -> str:
     """Return a clause if a lack of CPU or a pause of the machine may explain a group's outage; else ""."""
-    stall = Stall(group, what="send", begin=begin, end=end)
-    return starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, stalled_spans(facts))
+    outage = OwedOutage(group, Direction.SEND, begin=begin, end=end)
+    return starvation_clause(facts, outage) or machine_pause_clause(facts, outage, stalled_spans(facts))
 
 
 def _is_healed(facts: Facts, group: str) -> bool:
@@ -219,17 +214,17 @@ def _is_intact_and_can_acknowledge(facts: Facts, group: str) -> bool:
 def _final_outage_begin(facts: Facts, group: str, end: int) -> int:
     """Return when a replica group's final outage, which lasted until `end`, provably began: after its last
     acknowledgement, and after all faults and restarts. If the group looked healthy, it began with the next send."""
-    ack_times, send_times = acknowledgement_and_send_times(facts, group)
-    since = max(last_before(ack_times, end), _last_disturbance(facts, group))
+    sends = availability_of(facts).asked_of_group[group]
+    since = max(gap_around(sends.given, end)[0], _last_disturbance(facts, group))
     looked_healthy = facts.drain.step(DrainRule.READY, group_scopes(group))  # the result of the final readiness check
     if looked_healthy:  # then only a failed send shows an outage
-        return int(send_times[send_times >= since].min(initial=end))
+        return int(sends.asked[sends.asked >= since].min(initial=end))
     return since
 
 
 def _last_disturbance(facts: Facts, group: str) -> int:
     """Return when the last fault or restart ended, including a restart of the group at the end of the run."""
-    fault_ends = [end_of_fault(fault) for fault in facts.cluster_windows]
+    fault_ends = [last_action(fault) for fault in facts.cluster_windows]
     restart_ends = [end for _node, _begin, end in restarts(facts)]
     final_restart = facts.drain.time(DrainRule.RESTARTED, group_scopes(group))
     return max([*fault_ends, *restart_ends, final_restart])
@@ -240,9 +235,8 @@ def _last_disturbance(facts: Facts, group: str) -> int:
 
 def _distance_text(facts: Facts, group: str) -> str:
     """Return a clause if a group that reported itself ready has never answered its distant clients in time; else ""."""
-    ack_times, _ = acknowledgement_and_send_times(facts, group)
     is_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
-    if len(ack_times) or not is_ready or not facts.history.lab("far-clients"):
+    if len(availability_of(facts).asked_of_group[group].given) or not is_ready or not facts.history.lab("far-clients"):
         return ""
     return "; but it had not served before either, and the clients' timeouts may be too short for sites.latency"
 

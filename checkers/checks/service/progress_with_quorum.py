@@ -1,53 +1,50 @@
-"""C15, progress-with-quorum: does a group serve whenever it is able to?
+"""The check progress-with-quorum: does a group serve whenever it is able to?
 
 `checkers.facts.serving` says when it is able, and when it certainly owes service. After a grace period, every window
-must see an acknowledgement, and a delivery where messages wait; otherwise the group has stalled. A stall is a violation
-if service was certainly owed, and undecided if the group was only able to serve. In the end each group must have
-recovered. For sends, grace periods and windows do not run while the load is idle.
+must see an acknowledgement, and a delivery where messages wait; otherwise the group has an outage. An outage is a
+violation if service was certainly owed, and undecided if the group was only able to serve. In the end each group must
+have recovered. For sends, grace periods and windows do not run while the load is idle.
 
-A stall is undecided if a fault is not proven or does not say what it cut, if no send was tried in more than a tenth
-of the owed time, if a quorum lacked a CPU for more than a fifth of the stall, or if the group was overloaded before any
-fault. A group that has lost the disks of a quorum for good need not recover.
+An outage is undecided if a fault is not proven or does not say what it cut, if no send was tried in more than a tenth
+of the owed time, if a quorum lacked a CPU for more than a fifth of the outage, or if the group was overloaded before
+any fault. A group that has lost the disks of a quorum for good need not recover.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+import numpy as np
+
 from checkers.checks.declaration import Checker
-from checkers.checks.service.excused_silences import idle_excuses
+from checkers.checks.service.grace_exemptions import grace_exemptions, idle_exemptions
 from checkers.checks.service.never_recovered import check_recovery, hangs
-from checkers.checks.service.stall_search import (
-    GroupSends,
-    acknowledgement_and_send_times,
-    allowed_silence_ns,
-    queue_stalls,
-    stalled_sends,
-    stalls_of_all_readers,
+from checkers.checks.service.owed_deliveries import OwedDeliveries
+from checkers.checks.service.owed_outages import (
+    OwedOutage,
+    fault_of_outage,
+    is_of_machine,
+    machine_pause_clause,
+    outage_sentence,
+    overload_clause,
+    starvation_clause,
 )
-from checkers.checks.service.stalls import (
-    Stall,
-    fault_of_stall,
-    is_machines_stall,
-    machine_pause_excuse,
-    overload_excuse,
-    stall_text,
-    starvation_excuse,
-)
-from checkers.checks.service.unexplained_outages import is_waived, unexplained_outages
+from checkers.checks.service.owed_sends import allowed_silence_ns, expected_send_outages, owed_send_outages
 from checkers.checks.service.unowed_outages import UNOWED_OUTAGES, blocked_restart_text, unowed_outages
-from checkers.declarations.check_names import CheckCode
+from checkers.declarations.check_names import CheckCode, code_of
+from checkers.facts.availability.run_availability import availability_of
+from checkers.facts.availability.sends import queues_of
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.deployments import Vacancy, deployments, member_changes, vacancies
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.machine.stalls import excused_ns, stalled_spans
 from checkers.facts.run_length import without_last_failures
-from checkers.facts.service.serving_conditions import Span, merge_spans
+from checkers.facts.service.serving_conditions import Span
 from checkers.facts.serving.expected_service import ExpectedService, expected_services
-from checkers.facts.serving.obligations import Obligation, obligations
+from checkers.facts.serving.obligations import Obligation, obligations, send_obligations
 from checkers.facts.serving.participants import last_send
 from checkers.facts.serving.quorums import MAX_VOTERS
-from checkers.facts.spans import subtract_spans
 from checkers.history.meta import GRACE_MOST_S, Meta
 from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.results.summary import ENDLESS_STALLS
@@ -69,10 +66,10 @@ def check_progress(facts: Facts) -> Record:
     facts = without_last_failures(facts)
     findings = Findings(NAME, TITLE)
     if _check_settings(facts.history.meta, findings):
-        _mark_undecided(_recording_doubts(facts), findings)
+        _mark_undecided(_recording_problems(facts), findings)
         recovered_by_group = check_recovery(facts, findings)
-        _check_stalls(facts, recovered_by_group, findings)
-        _mark_undecided(_fault_doubts(facts), findings)
+        _check_outages(facts, recovered_by_group, findings)
+        _mark_undecided(_fault_problems(facts), findings)
     return findings.record()
 
 
@@ -82,49 +79,64 @@ def _mark_undecided(reasons: Iterable[str], findings: Findings) -> None:
         findings.doubt(reason)
 
 
-def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings) -> None:
-    """Report the stalls: times in which a replica group had to serve but made no progress. Also record the spans in
-    which groups had to serve (obligations), the excused outages, and the availability."""
-    all_obligations, stalls = _report_stalls_of_all_groups(facts, recovered_by_group, findings)
-    _record_obligations(all_obligations, stalls, findings)
-    if not all_obligations and all(recovered_by_group.values()):
-        findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
-    _record_excused_outages(facts, findings)
-    _record_availability_shares(facts, all_obligations, stalls, findings)
-
-
-def _report_stalls_of_all_groups(
-    facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings
-) -> tuple[list[Obligation], list[Stall]]:
-    """Report each group's stalls. Return the spans in which the groups had to serve, and all stalls."""
+def _check_outages(facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings) -> None:
+    """Report the outages in which a replica group had to serve. Also record the spans in which it had to (obligations),
+    the exemptions, and the availability."""
     all_obligations: list[Obligation] = []
-    all_stalls: list[Stall] = []
+    outages: list[OwedOutage] = []
+    unasked: list[OwedOutage] = []
     services = expected_services(facts)
     for group in services:
-        _mark_undecided(_voter_doubts(facts, group), findings)
-        group_obligations, stalls = _report_group_stalls(facts, services, group, findings)
-        all_obligations += group_obligations
-        all_stalls += stalls
-        if not group_obligations and not recovered_by_group.get(group):
+        _mark_undecided(_voter_problems(facts, group), findings)
+        sends = availability_of(facts).asked_of_group[group]
+        allowed_ns = allowed_silence_ns(facts, sends)
+        owed = send_obligations(facts, group)
+        findings.excuses += grace_exemptions(facts, sends, owed, allowed_ns)
+        owed = [one for one in owed if facts.idle.non_idle_ns(one.begin, one.end) > allowed_ns]
+        found, without_sends = owed_send_outages(facts, sends, _spans_of(owed), allowed_ns)
+        found = [outage for outage in found if not is_of_machine(facts, outage, allowed_ns)]
+        deliveries = OwedDeliveries(facts, group, allowed_ns)
+        found += deliveries.outages(_spans_of(obligations(facts, group, every_client=True)), of_sends=found)
+        findings.excuses += deliveries.exemptions
+        _report_longest_first(facts, found, findings)
+        _report_outages_of_able_group(facts, services, group, allowed_ns, found, findings)
+        all_obligations += owed
+        outages += [outage for outage in found if not outage.queue]
+        unasked += [
+            OwedOutage(group, Direction.SEND, begin, end)
+            for begin, end in without_sends
+            if excused_ns(facts, begin, end) < max(1, end - begin - allowed_ns)  # or the machine was paused
+        ]
+        if not owed and not recovered_by_group.get(group):
             findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
-    return all_obligations, all_stalls
+    _record_obligations(all_obligations, outages, unasked, findings)
+    if not all_obligations and all(recovered_by_group.values()):
+        findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
+    _record_exemptions(facts, findings)
+    _record_availability_shares(facts, all_obligations, outages, unasked, findings)
 
 
-def _record_obligations(all_obligations: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
-    """Store the spans in which groups had to serve with their stalls, and count the stalls that never ended."""
-    findings.details["obligations"] = [_obligation_row(obligation, stalls) for obligation in all_obligations]
+def _record_obligations(
+    all_obligations: Sequence[Obligation],
+    outages: Sequence[OwedOutage],
+    unasked: Sequence[OwedOutage],
+    findings: Findings,
+) -> None:
+    """Store the spans in which groups had to serve with their outages, and count the outages that never ended."""
+    labelled = [*((one.direction.value, one) for one in outages), *(("idle", one) for one in unasked)]
+    findings.details["obligations"] = [_obligation_row(obligation, labelled) for obligation in all_obligations]
     findings.counts["obligations"] = len(all_obligations)
-    endless_count = sum(not stall.has_ended for stall in stalls)
+    endless_count = sum(not outage.has_ended for outage in outages)
     if endless_count:
         findings.counts[ENDLESS_STALLS] = endless_count
 
 
-def _record_excused_outages(facts: Facts, findings: Findings) -> None:
+def _record_exemptions(facts: Facts, findings: Findings) -> None:
     """Store when groups did not have to serve: restarted nodes waited for a stopped one, or the load was paused."""
     texts = [blocked_restart_text(facts, group) for group in sorted(facts.history.meta.groups)]
     if any(texts):
         findings.details["not owed"] = [text for text in texts if text]
-    findings.excuses += idle_excuses(facts)
+    findings.excuses += idle_exemptions(facts)
 
 
 def _check_settings(meta: Meta, findings: Findings) -> bool:
@@ -161,20 +173,19 @@ def check_unpromised_service(facts: Facts) -> Record:
 
 def _unpromised_silence_ns(facts: Facts, group: str) -> int:
     """Return the longest acceptable silence of a group that promises no time for its recovery."""
-    _, send_times = acknowledgement_and_send_times(facts, group)
-    return max(allowed_silence_ns(facts, send_times), round(GRACE_MOST_S * 1e9))
+    return max(allowed_silence_ns(facts, availability_of(facts).asked_of_group[group]), round(GRACE_MOST_S * 1e9))
 
 
-def waived_stalls(facts: Facts) -> list[Stall]:
-    """Return the stalls that the check would leave undecided, if the run did not waive it after its first fault."""
+def waived_outages(facts: Facts) -> list[OwedOutage]:
+    """Return the outages that the check would leave undecided, if the run did not waive it after its first fault."""
     meta = facts.history.meta
     if not is_waived(meta) or meta.traits.from_programs or not facts.windows:
         return []
     facts = without_last_failures(facts)
     services = expected_services(facts)
     first_fault_at = _first_disturbance(facts)
-    by_group = (unexplained_outages(facts, services, group, _unpromised_silence_ns(facts, group)) for group in services)
-    return [stall for stalls in by_group for stall in stalls if stall.end > first_fault_at]
+    by_group = (_expected_outages(facts, services, group, _unpromised_silence_ns(facts, group)) for group in services)
+    return [outage for outages in by_group for outage in outages if outage.end > first_fault_at]
 
 
 def has_unpromised_service(facts: Facts) -> bool:
@@ -189,7 +200,7 @@ def _first_disturbance(facts: Facts) -> int:
     return min((fault.disturbs_from for fault in facts.windows if fault.may_disturb_service()), default=facts.span.end)
 
 
-def _recording_doubts(facts: Facts) -> Iterator[str]:
+def _recording_problems(facts: Facts) -> Iterator[str]:
     """Yield the reasons why progress cannot be judged: the topology is not fully recorded, or sends stopped early."""
     meta = facts.history.meta
     if not meta.groups:
@@ -204,7 +215,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
         yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
 
 
-def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
+def _voter_problems(facts: Facts, group: str) -> Iterator[str]:
     """Yield the reasons why a group's quorum cannot be judged: it has too many voters, or the quorum is no majority."""
     configured = facts.history.meta.groups[group]
     voters = len(configured.electors)
@@ -215,7 +226,7 @@ def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
         yield f"{group}: {votes} votes are not a majority of {voters} voters"
 
 
-def _fault_doubts(facts: Facts) -> Iterator[str]:
+def _fault_problems(facts: Facts) -> Iterator[str]:
     """Yield a reason to leave the check undecided for faults with unknown blocked links (`cut`) or unproven effect."""
     if unknown_ids := sorted({fault.id for fault in facts.windows if fault.cut is None}):
         yield f"what {', '.join(unknown_ids)} cut is not recorded, so it is not known when progress was owed"
@@ -224,34 +235,38 @@ def _fault_doubts(facts: Facts) -> Iterator[str]:
             yield f"{fault.kind} ({fault.id}) is not proven, so it is not known when progress was owed"
 
 
-def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str, Any]:
-    """Return as JSON a span in which a group had to serve, with its stalls in that span. Times are in seconds."""
+def _obligation_row(obligation: Obligation, labelled: Sequence[tuple[str, OwedOutage]]) -> dict[str, Any]:
+    """Return as JSON a span in which a group had to serve, with its outages in that span. Times are in seconds."""
     group = obligation.group
     begin = obligation.begin
     end = obligation.end
-    inside = [stall for stall in stalls if stall.group == group and begin <= stall.begin and stall.end <= end]
+    inside = [(what, one) for what, one in labelled if one.group == group and begin <= one.begin and one.end <= end]
     return {
         "group": group,
         "from": round(begin / 1e9, 3),
         "to": round(end / 1e9, 3),
-        "stalls": [[stall.what, round(stall.begin / 1e9, 3), round(stall.end / 1e9, 3)] for stall in inside],
+        "stalls": [[what, round(one.begin / 1e9, 3), round(one.end / 1e9, 3)] for what, one in inside],
     }
 
 
 def _record_availability_shares(
-    facts: Facts, must_serve_spans: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings
+    facts: Facts,
+    must_serve_spans: Sequence[Obligation],
+    outages: Sequence[OwedOutage],
+    unasked: Sequence[OwedOutage],
+    findings: Findings,
 ) -> None:
-    """Record two shares: how much of the load the groups had to serve, and how much of that time sends did not stall.
+    """Record two shares: how much of the load the groups had to serve, and how much of that time sends were served.
     Also report the time in which clients sent nothing."""
     must_serve_ns = _total_ns(facts, must_serve_spans)
-    sends_stalled_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "send"])
+    sends_down_ns = _total_ns(facts, [outage for outage in outages if outage.direction is Direction.SEND])
     findings.metrics["load under obligation"] = _share_of_load(facts, must_serve_ns)
     if must_serve_ns:
-        findings.metrics["satisfied"] = round((must_serve_ns - sends_stalled_ns) / must_serve_ns, 4)
-    _report_time_without_sends(facts, stalls, must_serve_ns, findings)
+        findings.metrics["satisfied"] = round((must_serve_ns - sends_down_ns) / must_serve_ns, 4)
+    _report_time_without_sends(facts, unasked, must_serve_ns, findings)
 
 
-def _total_ns(facts: Facts, spans: Iterable[Obligation | Stall]) -> int:
+def _total_ns(facts: Facts, spans: Iterable[Obligation | OwedOutage]) -> int:
     """Add up the lengths of spans, without the planned pauses of the load."""
     return sum(facts.idle.non_idle_ns(span.begin, span.end) for span in spans)
 
@@ -263,10 +278,12 @@ def _share_of_load(facts: Facts, sum_over_groups_ns: int) -> float:
     return round(sum_over_groups_ns / max(1, load_ns * group_count), 4)
 
 
-def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], must_serve_ns: int, findings: Findings) -> None:
-    """Record for how long clients sent nothing ("idle" stalls) while groups had to serve. An outage would go unseen
+def _report_time_without_sends(
+    facts: Facts, unasked: Sequence[OwedOutage], must_serve_ns: int, findings: Findings
+) -> None:
+    """Record for how long clients sent nothing while groups had to serve. An outage would go unseen
     then, so too much of that time makes the check undecided."""
-    idle_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "idle"])
+    idle_ns = _total_ns(facts, unasked)
     if must_serve_ns:
         findings.metrics["idle s"] = round(idle_ns / 1e9, 3)
     if idle_ns > MAX_SHARE_WITHOUT_SENDS * must_serve_ns:
@@ -275,22 +292,19 @@ def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], must_serve
         )
 
 
-def _report_group_stalls(
-    facts: Facts, services: Mapping[str, ExpectedService], group: str, findings: Findings
-) -> tuple[list[Obligation], list[Stall]]:
-    """Report when a group's sends or deliveries made no progress (stalls), and record the excused times. Return the
-    spans in which it had to serve, and all stalls, including the unreported ones without any request."""
-    sends = GroupSends(facts, group)
-    findings.excuses += sends.excused_silences()
-    allowed_ns = sends.allowed_silence_ns
-    owed = obligations(facts, group, every_client=True)
-    stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, allowed_ns, findings.excuses, owed)]
-    stalls = [stall for stall in stalls if not is_machines_stall(facts, stall, allowed_ns)]
-    with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
-    with_requests += queue_stalls(facts, group, allowed_ns, stalls, findings.excuses, owed)
-    _report_longest_first(facts, with_requests, findings)
-    _report_outages_of_able_group(facts, services, group, allowed_ns, with_requests, findings)
-    return sends.long_obligations(), stalls
+def is_waived(meta: Meta) -> bool:
+    """Tell whether a run says that it is not known when its groups have to serve after a fault."""
+    return NAME in map(code_of, meta.not_applicable)
+
+
+def _expected_outages(
+    facts: Facts, services: Mapping[str, ExpectedService], group: str, allowed_ns: int
+) -> list[OwedOutage]:
+    """Return the outages of a group and of its single queues in the times in which it was able to serve."""
+    outages = list(expected_send_outages(facts, services, group, allowed_ns))
+    if not is_waived(facts.history.meta):  # such a run may record its deliveries in another way
+        outages += OwedDeliveries(facts, group, allowed_ns).expected_outages(services[group])
+    return [outage for outage in outages if not is_of_machine(facts, outage, allowed_ns)]
 
 
 def _report_outages_of_able_group(
@@ -298,78 +312,87 @@ def _report_outages_of_able_group(
     services: Mapping[str, ExpectedService],
     group: str,
     allowed_ns: int,
-    reported: Sequence[Stall],
+    reported: Sequence[OwedOutage],
     findings: Findings,
 ) -> None:
     """Add an undecided finding for each outage of a group that was able to serve, unless it is among the `reported`
     ones. Also record the outages for which the group was not to blame."""
     known = list(reported)
-    for stall in unexplained_outages(facts, services, group, allowed_ns):
-        if any(_is_same_outage(stall, other) for other in known):
+    for outage in _expected_outages(facts, services, group, allowed_ns):
+        if any(_is_same_outage(outage, other) for other in known):
             continue
-        known.append(stall)
-        if excuse := _vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end)):
-            findings.excuses.append(excuse)
+        known.append(outage)
+        if exemption := _vacancy_exemption(facts, outage):
+            findings.excuses.append(exemption)
             continue
-        text = stall_text(facts, stall, "the group was able to serve") + _other_cause_text(
-            facts, stall, stalled_spans(facts)
+        text = outage_sentence(facts, outage, "the group was able to serve") + _other_cause_text(
+            facts, outage, stalled_spans(facts)
         )
-        findings.found(_stall_anomaly(facts, stall, text, Severity.UNDECIDED))
-    if unowed := list(unowed_outages(facts, services[group], allowed_ns, has_stalls=bool(known))):
+        findings.found(_outage_anomaly(facts, outage, text, Severity.UNDECIDED))
+    if unowed := list(unowed_outages(facts, services[group], allowed_ns, has_findings=bool(known))):
         findings.details.setdefault(UNOWED_OUTAGES, []).extend(unowed)
 
 
-def _is_same_outage(stall: Stall, other: Stall) -> bool:
-    """Tell whether a stall is a part of the outage that another one shows, of the same queue or of the whole group."""
-    if (stall.what, stall.consumer_group) != (other.what, other.consumer_group) or other.queue not in ("", stall.queue):
+def _is_same_outage(outage: OwedOutage, other: OwedOutage) -> bool:
+    """Tell whether an outage is a part of the outage that another one shows, of the same queue or of the whole
+    group."""
+    if (outage.direction, outage.consumer_group) != (other.direction, other.consumer_group) or other.queue not in (
+        "",
+        outage.queue,
+    ):
         return False
-    return stall.onset == other.onset or (other.begin < stall.end and stall.begin < other.end)
+    return outage.onset == other.onset or (other.begin < outage.end and outage.begin < other.end)
 
 
-def _report_longest_first(facts: Facts, stalls: Sequence[Stall], findings: Findings) -> None:
-    """Report each stall, beginning with the longest."""
-    pauses = stalled_spans(facts) if stalls else ()
-    for stall in sorted(stalls, key=lambda stall: stall.end - stall.begin, reverse=True):
-        _report_stall(facts, stall, pauses, findings)
+def _report_longest_first(facts: Facts, outages: Sequence[OwedOutage], findings: Findings) -> None:
+    """Report each outage, beginning with the longest."""
+    pauses = stalled_spans(facts) if outages else ()
+    for outage in sorted(outages, key=lambda outage: outage.end - outage.begin, reverse=True):
+        _report_outage(facts, outage, pauses, findings)
 
 
-def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
-    """Add a finding for a stall, or only an excuse if the plan had stopped all consumers of a queue."""
-    excuse = _vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
-    if excuse:
-        findings.excuses.append(excuse)
+def _report_outage(facts: Facts, outage: OwedOutage, pauses: Sequence[Span], findings: Findings) -> None:
+    """Add a finding for an outage, or only an exemption if the plan had stopped all consumers of a queue."""
+    exemption = _vacancy_exemption(facts, outage)
+    if exemption:
+        findings.excuses.append(exemption)
         return
-    other_cause = _other_cause_text(facts, stall, pauses)
+    other_cause = _other_cause_text(facts, outage, pauses)
     severity = Severity.UNDECIDED if other_cause else Severity.VIOLATION
-    findings.found(_stall_anomaly(facts, stall, stall_text(facts, stall) + other_cause, severity))
+    findings.found(_outage_anomaly(facts, outage, outage_sentence(facts, outage) + other_cause, severity))
     if severity is Severity.VIOLATION:
-        findings.details.setdefault(PROVEN_STALLS, []).append([stall.group, int(stall.begin), int(stall.end)])
+        findings.details.setdefault(PROVEN_STALLS, []).append([outage.group, int(outage.begin), int(outage.end)])
 
 
-def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
-    """Return a clause about the first cause outside the brokers that may explain a stall; empty if none does."""
-    if stall.were_consumers_busy:
+def _other_cause_text(facts: Facts, outage: OwedOutage, pauses: Sequence[Span]) -> str:
+    """Return a clause about the first cause outside the brokers that may explain an outage; empty if none does."""
+    if outage.were_consumers_busy:
         return "; but consumers were busy with other queues: shorten load.handling"
     return (
-        starvation_excuse(facts, stall)
-        or machine_pause_excuse(facts, stall, pauses)
-        or overload_excuse(facts, stall)
-        or _rebalance_text(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
+        starvation_clause(facts, outage)
+        or machine_pause_clause(facts, outage, pauses)
+        or overload_clause(facts, outage)
+        or _rebalance_text(facts, outage)
         or (
             "; but other queues delivered, so the client may be the reason"
-            if stall.queue and stall.what != "send"
+            if outage.queue and outage.direction is Direction.DELIVERY
             else ""
         )
     )
 
 
-def _stall_anomaly(facts: Facts, stall: Stall, text: str, severity: Severity) -> Anomaly:
-    """Return the finding for a stall."""
-    events = stalled_sends(facts, stall)
-    fault = fault_of_stall(facts, stall)
-    begin = int(stall.onset or stall.begin)
-    interruption = Interruption(begin, int(stall.end), stall.what == "delivery", stall.queue, stall.consumer_group)
-    return Anomaly(STALL, severity, text, stall.group, ops=events, core=events, fault=fault, interruption=interruption)
+def _outage_anomaly(facts: Facts, outage: OwedOutage, text: str, severity: Severity) -> Anomaly:
+    """Return the finding for an outage."""
+    sends = facts.history.sends
+    sent_at = facts.history.events.time[sends.invoked]
+    is_evidence = queues_of(facts, outage.group)[facts.send_queue] & (sent_at >= outage.begin) & (sent_at < outage.end)
+    events = tuple(event for row in np.flatnonzero(is_evidence)[:2].tolist() for event in sends.events_of(row))
+    fault = fault_of_outage(facts, outage)
+    begin = int(outage.onset or outage.begin)
+    interruption = Interruption(
+        begin, int(outage.end), outage.direction is Direction.DELIVERY, outage.queue, outage.consumer_group
+    )
+    return Anomaly(STALL, severity, text, outage.group, ops=events, core=events, fault=fault, interruption=interruption)
 
 
 CHECKER: Final = Checker(
@@ -391,28 +414,27 @@ CHECKER: Final = Checker(
 )
 
 
-# --- Which stalls of a consumer group follow from steps that change its members or partitions?
+# --- Which outages of a consumer group follow from steps that change its members or partitions?
 
 
-def _vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:
-    """Return an excuse for a `stall` of deliveries from a broker `group`, if the plan's deployments of consumers had
+def _vacancy_exemption(facts: Facts, outage: OwedOutage) -> Excuse | None:
+    """Return an exemption for an outage of deliveries from a group, if the plan's deployments of consumers had
     left one of its queues without a consumer for nearly all that time; else None."""
-    unread_periods = _periods_without_consumer(facts, group, consumer_group, stall)
-    if not _spans_explain_stall(facts, _spans_of(unread_periods), stall):
+    unread_periods = _periods_without_consumer(facts, outage)
+    if not _spans_explain(facts, _spans_of(unread_periods), outage):
         return None
     events = sorted({period.event for period in unread_periods})
     return Excuse(
         kind=ExcuseKind.NO_CONSUMER,
         source="the step deploy",
-        harm=f"that {group} delivered nothing to {consumer_group}",
+        harm=f"that {outage.group} delivered nothing to {outage.consumer_group}",
         evidence=tuple(events[:LISTED]),
         steps=_causing_deployments(facts, unread_periods),
-        span_s=span_s(*stall),
+        span_s=span_s(outage.begin, outage.end),
     )
 
 
-def _spans_of(periods: list[Vacancy]) -> list[Span]:
-    """Return (begin, end) of each period in which a queue had no consumer."""
+def _spans_of(periods: Iterable[Vacancy | Obligation]) -> list[Span]:
     return [(period.begin, period.end) for period in periods]
 
 
@@ -421,17 +443,16 @@ def _causing_deployments(facts: Facts, periods: list[Vacancy]) -> tuple[str, ...
     return tuple(step.id for step in deployments(facts.windows) if any(step.covers(period.begin) for period in periods))
 
 
-def _rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -> str:
-    """Return a clause to append to the finding about a stall if a rebalance of the consumers may explain it; else "".
+def _rebalance_text(facts: Facts, outage: OwedOutage) -> str:
+    """Return a clause to append to the finding about an outage if a rebalance of the consumers may explain it; else "".
 
     No event shows a rebalance, so one is assumed for a grace period after partitions were added or members changed.
     """
     after_new_partitions = _spans_after_new_partitions(facts)
-    after_deployments = _spans_after_deployments(facts, group, consumer_group, stall)
-    # `consumer_group` is "" if the stall is not that of a consumer group; `group` is the broker group.
-    if not consumer_group or not _spans_explain_stall(facts, after_new_partitions + after_deployments, stall):
+    after_deployments = _spans_after_deployments(facts, outage)
+    if not outage.consumer_group or not _spans_explain(facts, after_new_partitions + after_deployments, outage):
         return ""
-    do_partitions_suffice = _spans_explain_stall(facts, after_new_partitions, stall)
+    do_partitions_suffice = _spans_explain(facts, after_new_partitions, outage)
     step = "alter:partitions" if do_partitions_suffice else "deploy"  # as a test plan names these steps
     return f"; but the consumers may have rebalanced after {step}: run again without that step"
 
@@ -443,27 +464,27 @@ def _spans_after_new_partitions(facts: Facts) -> list[Span]:
     return [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
 
 
-def _spans_after_deployments(facts: Facts, replica_group: str, consumer_group: str, stall: Span) -> list[Span]:
+def _spans_after_deployments(facts: Facts, outage: OwedOutage) -> list[Span]:
     """Return the grace period after each change of consumers, and the spans in which a queue had no consumer."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    after_changes = [(change.time, change.time + grace_ns) for change in member_changes(facts.history, consumer_group)]
-    return after_changes + _spans_of(_periods_without_consumer(facts, replica_group, consumer_group, stall))
+    after_changes = [
+        (change.time, change.time + grace_ns) for change in member_changes(facts.history, outage.consumer_group)
+    ]
+    return after_changes + _spans_of(_periods_without_consumer(facts, outage))
 
 
-def _periods_without_consumer(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
-    """Return the periods that overlap a stall, and in which a queue of the replica group had no running consumer."""
+def _periods_without_consumer(facts: Facts, outage: OwedOutage) -> list[Vacancy]:
+    """Return the periods that overlap an outage, and in which a queue of the replica group had no running consumer."""
     return [
         vacancy
-        for vacancy in vacancies(facts.history, consumer_group)
-        if split_queue(vacancy.queue).group == group and vacancy.begin < stall[1] and stall[0] < vacancy.end
+        for vacancy in vacancies(facts.history, outage.consumer_group)
+        if split_queue(vacancy.queue).group == outage.group
+        and vacancy.begin < outage.end
+        and outage.begin < vacancy.end
     ]
 
 
-def _spans_explain_stall(facts: Facts, spans: list[Span], stall: Span) -> bool:
-    """Tell whether the excused `spans` explain a stall: each part of the stall outside them must be within the allowed
+def _spans_explain(facts: Facts, spans: list[Span], outage: OwedOutage) -> bool:
+    """Tell whether these `spans` explain an outage: each part of the outage outside them must be within the allowed
     time without progress."""
-    if not spans:
-        return False
-    allowed_silence_ns = facts.history.meta.progress.window_s * 1e9
-    uncovered = subtract_spans(merge_spans(spans), *stall)
-    return all(end - begin <= allowed_silence_ns for begin, end in uncovered)
+    return bool(spans) and not outage.outlasts(spans, facts.history.meta.progress.window_s * 1e9)

@@ -4,9 +4,9 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import Any, Final
 
-from checkers.checks.service.measured_outages import Direction, MeasuredOutage
-from checkers.checks.service.stall_search import acknowledgement_and_send_times, gaps_under_load
-from checkers.checks.service.unexplained_outages import outages_of_group
+from checkers.facts.availability.outages import Outage
+from checkers.facts.availability.run_availability import availability_of
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import DEGRADES
 from checkers.facts.faults.recorded_fault import RecordedFault
@@ -26,29 +26,29 @@ REPEATED_FAULTS: Final = "repeated-faults"
 
 
 def unowed_outages(
-    facts: Facts, expected: ExpectedService, allowed_ns: int, *, has_stalls: bool
+    facts: Facts, expected: ExpectedService, allowed_ns: int, *, has_findings: bool
 ) -> Iterator[dict[str, Any]]:
     """Yield as JSON the longest outage of a group's sends, and that of its deliveries, for each reason not to judge it.
 
-    An outage counts if that reason held for longer than `allowed_ns`. If the group `has_stalls` that were judged, only
+    An outage counts if that reason held for longer than `allowed_ns`. If the group `has_findings`, only
     the times count in which it was not able to serve.
     """
     is_any_named = False
     for obstacle, direction in product((Obstacle.PARTIAL_CUT, Obstacle.DEGRADED, Obstacle.CUT_LINK), Direction):
         periods = [one for one in expected.periods if one.obstacle is obstacle]
-        periods += [one for one in expected.periods if one.doubt is obstacle and not has_stalls]
+        periods += [one for one in expected.periods if one.doubt is obstacle and not has_findings]
         spans = merge_spans((period.begin, period.end) for period in periods)
         # Clients have the grace period to find a way around a cut link.
         longest_ns = allowed_ns + (_grace_ns(facts, direction) if obstacle is Obstacle.CUT_LINK else 0)
-        outages = outages_of_group(facts, expected.group, direction) if spans else []
+        outages = availability_of(facts).outages_of_group(expected.group, direction) if spans else []
         if long_ones := [one for one in outages if _overlap_ns(facts, one, spans) > longest_ns]:
             longest = _longest(long_ones)
-            parts = clip_spans(spans, *longest.outage.certain_span)
+            parts = clip_spans(spans, *longest.certain)
             faults = faults_during(facts.windows, parts[0][0], parts[-1][1])
             causes = [one for one in faults if (one.has(*DEGRADES) if obstacle is Obstacle.DEGRADED else one.cut)]
             yield _as_json(expected.group, longest, obstacle.value, causes)
             is_any_named = True
-    if not has_stalls and not is_any_named:
+    if not has_findings and not is_any_named:
         yield from _outages_under_repeated_faults(facts, expected, allowed_ns)
 
 
@@ -62,11 +62,11 @@ def _outages_under_repeated_faults(
     disturbing = [fault for fault in facts.windows if fault.may_disturb_service()]
     for direction in Direction:
         longest_ns = allowed_ns + _grace_ns(facts, direction)
-        outages = outages_of_group(facts, expected.group, direction) if len(disturbing) > 1 else []
+        outages = availability_of(facts).outages_of_group(expected.group, direction) if len(disturbing) > 1 else []
         long_ones = (one for one in outages if _overlap_ns(facts, one, able) > longest_ns)
-        if repeated := [one for one in long_ones if len(faults_during(disturbing, *one.outage.certain_span)) > 1]:
+        if repeated := [one for one in long_ones if len(faults_during(disturbing, *one.certain)) > 1]:
             longest = _longest(repeated)
-            faults = faults_during(disturbing, *longest.outage.certain_span)
+            faults = faults_during(disturbing, *longest.certain)
             yield _as_json(expected.group, longest, REPEATED_FAULTS, faults)
 
 
@@ -74,28 +74,28 @@ def _grace_ns(facts: Facts, direction: Direction) -> int:
     return round(grace_s(facts.history.meta, for_deliveries=direction is Direction.DELIVERY) * 1e9)
 
 
-def _longest(outages: Sequence[MeasuredOutage]) -> MeasuredOutage:
+def _longest(outages: Sequence[Outage]) -> Outage:
     """Return the longest outage of a whole group, or without one that of a queue."""
-    return max(outages, key=lambda one: (not one.queue, one.interval[0]))
+    return max(outages, key=lambda one: (not one.timeline.queue_name, one.interval[0]))
 
 
-def _as_json(group: str, measured: MeasuredOutage, obstacle: str, causes: Sequence[RecordedFault]) -> dict[str, Any]:
+def _as_json(group: str, outage: Outage, obstacle: str, causes: Sequence[RecordedFault]) -> dict[str, Any]:
     return {
-        "scope": measured.queue or group,
-        "direction": measured.direction.value,
-        "from": round(measured.outage.certain_begin / 1e9, 3),
-        "seconds": measured.interval[0],
+        "scope": outage.timeline.queue_name or group,
+        "direction": outage.timeline.direction.value,
+        "from": round(outage.certain[0] / 1e9, 3),
+        "seconds": outage.interval[0],
         "obstacle": obstacle,
         "faults": list(dict.fromkeys(fault.phrase for fault in causes)),
     }
 
 
-def _overlap_ns(facts: Facts, measured: MeasuredOutage, spans: list[Span]) -> int:
-    return sum(facts.idle.non_idle_ns(*part) for part in clip_spans(spans, *measured.outage.certain_span))
+def _overlap_ns(facts: Facts, outage: Outage, spans: list[Span]) -> int:
+    return sum(facts.idle.non_idle_ns(*part) for part in clip_spans(spans, *outage.certain))
 
 
 def blocked_restart_text(facts: Facts, group: str) -> str:
-    """Return a sentence about an outage that is excused because restarted nodes had to catch up from a node that was
+    """Return a sentence about an outage that is exempt because restarted nodes had to catch up from a node that was
     still down; empty if the group had no such outage."""
     if not facts.history.meta.claims.restarted_need_leader:
         return ""
@@ -113,7 +113,7 @@ class _BlockedRestarts:
         self._facts = facts
         self._group = group
         self._voters = facts.history.meta.groups[group].electors
-        self._ack_times, _ = acknowledgement_and_send_times(facts, group)
+        self._sends = availability_of(facts).asked_of_group[group]
         self._startups = [(node, begin, end) for node, begin, end in restarts(facts) if node in self._voters]
 
     def outage_text(self, fault: RecordedFault) -> str:
@@ -131,10 +131,10 @@ class _BlockedRestarts:
         return {node: begin for node, begin, end in self._startups if since <= begin < until and end >= until}
 
     def _silence_text(self, span: Span, reason: str) -> str:
-        """Describe the last overlong gap between acknowledgements in a span, excused by `reason`; "" without one."""
+        """Describe the last overlong gap between acknowledgements in a span, explained by `reason`; "" without one."""
         idle = self._facts.idle
         allowed_ns = round(self._facts.history.meta.progress.window_s * 1e9)
-        silences = gaps_under_load(idle, self._ack_times, span, allowed_ns)
+        silences = self._sends.gaps(span, allowed_ns)
         if not silences:
             return ""
         return f"For {idle.non_idle_seconds(silences[-1]):.0f} s {self._group} owed no progress: {reason}."

@@ -1,4 +1,4 @@
-"""Which readers waited for messages of a group that were there, and got none? The readers' side of C15.
+"""Which readers waited for messages of a group that were there, and got none?
 
 Each consumer group is judged by itself, and so are all other readers together: what one of them gets says nothing about
 the others. Of a push consumer only what it got is recorded, and it asks all the time. A member that polls and handles
@@ -13,7 +13,8 @@ from typing import Final
 
 import numpy as np
 
-from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS
+from checkers.facts.availability.deliveries import earliest_by_key, first_delivery_times, reads_under_load
+from checkers.facts.availability.outages import NOTABLE_NS
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.queues.bound_queues import delivering_queues
@@ -23,11 +24,11 @@ from checkers.facts.queues.held_messages import ready_times
 from checkers.facts.queues.message_order import passed_by_consumers
 from checkers.facts.queues.passed_over_queues import Silence, was_passed_over
 from checkers.facts.queues.subscriptions import member_threads, subscribed_sends
-from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
+from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
 
 MIN_SPREAD_SHARE: Final = 0.5
-"""Empty reads show a stall only if they span this share of the allowed wait. One burst may just come too early."""
+"""Empty reads show an outage only if they span this share of the allowed wait. One burst may just come too early."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -124,7 +125,7 @@ class Readers:
         if least_polling_ns > allowed_ns:
             return True
         # Repeated empty polls count as one wait, unless the consumer hardly polled at all.
-        return least_empty_streak_ns > allowed_ns and least_polling_ns >= STALL_THRESHOLD_NS
+        return least_empty_streak_ns > allowed_ns and least_polling_ns >= NOTABLE_NS
 
     def _oldest_undelivered_times(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
         """Return for each of `queues` when its oldest undelivered message became available, but no time before
@@ -132,14 +133,7 @@ class Readers:
         queue_by_message = self.queue
         available_at = np.maximum(self.acked[undelivered], earliest)  # `acked` has a time for each message
         queue_count = max(int(queue_by_message.max()), int(queues.max(initial=0))) + 1  # covers both arrays
-        return _earliest_by_key(available_at, keys=queue_by_message[undelivered], key_count=queue_count)[queues]
-
-
-def _earliest_by_key(times: Int, keys: Int, key_count: int) -> Int:
-    """Group `times` by their `keys`, and return the minimum for each key; NEVER for a key that does not occur."""
-    earliest = np.full(key_count, NEVER, dtype=np.int64)
-    np.minimum.at(earliest, keys, times)
-    return earliest
+        return earliest_by_key(available_at, keys=queue_by_message[undelivered], key_count=queue_count)[queues]
 
 
 def _start_of_fruitless_requests(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
@@ -191,14 +185,6 @@ def _reads_outside_consumer_groups(history: History) -> Mask:
     for consumer_group in history.meta.consumer_groups:
         is_by_member |= reads_of(history, consumer_group)
     return ~is_by_member
-
-
-def reads_under_load(facts: Facts) -> Mask:
-    """Mark the polls, reads and handlings that began before the load ended."""
-    reads = facts.history.reads
-    is_early = facts.history.events.time[reads.invoked] <= facts.span.load_end
-    ordinary: Mask = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & is_early
-    return ordinary
 
 
 def _may_still_exist(facts: Facts) -> Mask:
@@ -294,13 +280,6 @@ def _queue_by_value(history: History, consumer_group: str) -> Int:
     queues = np.full(len(history.values) + 1, -1, dtype=np.int64)  # unreadable messages index the extra element
     queues[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
     return queues
-
-
-def first_delivery_times(history: History, marked: Mask) -> Int:
-    """Return for each message when it was first delivered, or NEVER. Only the `marked` deliveries count."""
-    entries = history.entries  # a row for each message (`value`) that a read returned
-    delivered_ns = history.events.time[history.reads.returned[entries.read[marked]]]
-    return _earliest_by_key(delivered_ns, keys=entries.value[marked], key_count=len(history.values))
 
 
 def _sends_to_deliver(facts: Facts, is_wanted_queue: Mask, consumer_group: str, was_delivered: Mask) -> tuple[Int, Int]:

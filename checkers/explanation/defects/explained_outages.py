@@ -6,16 +6,17 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.service.consumer_standstill import DELIVERY
 from checkers.checks.service.never_recovered import NEVER_RECOVERED
 from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
 from checkers.checks.service.recovery_time import SLOW_DELIVERIES
 from checkers.declarations.check_names import CheckCode
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_groups import has_independent_groups
 from checkers.facts.faults.restarts import FAILED_START
 from checkers.history.columns import NEVER
+from checkers.history.gaps import gap_around
 from checkers.node_logs.traces import AFTER_CRASH, REGRESSED, STALLED, UNREACHABLE, LossTrace, Matches
 from checkers.results.verdict import Anomaly, Record, Severity
 
@@ -80,12 +81,14 @@ class ExplainedOutages:
     def _exceeds_bound_anyway(self, downtime: Mapping[str, Any]) -> bool:
         """Tell whether a downtime is too long even without the times in which defects kept its group from serving."""
         operation, _, name = downtime["scope"].partition(" ")
-        allowed_s = self._meta.bounds.consumer_rto_s if operation == DELIVERY else self._meta.bounds.rto_s
+        allowed_s = self._meta.bounds.consumer_rto_s if operation == Direction.DELIVERY else self._meta.bounds.rto_s
         if allowed_s is None:
             return False
         group = split_queue(name).group if "/" in name else name
         begin_s, end_s = downtime["certain"]
-        groups = list(self._meta.groups) if downtime["scope"] == DELIVERY else [group]  # any may have kept them waiting
+        groups = (
+            list(self._meta.groups) if downtime["scope"] == Direction.DELIVERY else [group]
+        )  # any may have kept them waiting
         covered_ns = min(
             _covered_ns(_Span(one, begin_s * 1e9, end_s * 1e9), [*self._spans, *self._misrouted])
             for one in (groups if has_independent_groups(self._meta) else [""])
@@ -107,7 +110,7 @@ def silence_around(facts: Facts, group: str, time: int) -> tuple[int, int]:
     queues = [queue for queue in range(len(facts.history.queues)) if group in ("", facts.group_of(queue))]
     is_served = facts.is_acknowledged_by_send & np.isin(facts.send_queue, queues)
     sent_at = facts.history.events.time[facts.history.sends.invoked[is_served]]
-    return int(sent_at[sent_at <= time].max(initial=0)), int(sent_at[sent_at > time].min(initial=NO_END))
+    return gap_around(np.sort(sent_at), time)
 
 
 def down_until(facts: Facts, failed_start: LossTrace) -> int:
@@ -179,7 +182,7 @@ def _downtimes_of_failed_faults(record: Record) -> list[Mapping[str, Any]]:
     """Return the proven downtimes of the faults that exceed a bound, in all scopes. A finding names only the worst."""
     faults = {one.fault for one in record.anomalies if one.severity is Severity.VIOLATION}
     of_queues = record.details.get(SLOW_DELIVERIES, ())
-    merged = {(one["fault"], DELIVERY) for one in of_queues}
+    merged = {(one["fault"], Direction.DELIVERY.value) for one in of_queues}
     others = [one for one in record.details.get("recoveries", ()) if (one["fault"], one["scope"]) not in merged]
     return [one for one in (*others, *of_queues) if one["fault"] in faults and one.get("certain")]
 

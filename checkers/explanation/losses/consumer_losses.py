@@ -11,11 +11,11 @@ from checkers.facts.causes.allowed_losses import unanswered_pops
 from checkers.facts.causes.loss_evidence import Loss, faults_in_reach
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import TAKES_COPIES, Effect
-from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.leaders.leaderships import leaderships
 from checkers.facts.queues.deliveries_under_way import hits_consumer
 from checkers.facts.queues.message_order import passed_by_consumers, receipts
 from checkers.history.columns import NEVER
+from checkers.history.gaps import gap_around
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at
 
@@ -29,8 +29,9 @@ def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
     last_sent = history.time_of(int(history.sends.invoked[loss.rows].max()))
     unreceived = np.setdiff1d(loss.rows, receipts(history)[0])
     first_passed = int(passed_by_consumers(history, facts.send_queue, unreceived).min(initial=NEVER))
+    received_at = np.sort(history.events.time[history.reads.returned[receipts(history)[1]]])
     for fault in (one for one in facts.windows if hits_consumer(history, one)):
-        left, returned = _silence_around(facts, fault)
+        left, returned = gap_around(received_at, fault.heal_begin - 1)
         away_s = (min(returned, fault.heal_end) - max(left, fault.inject_begin)) / 1e9
         if away_s >= limit.age_s and last_sent <= returned and left < first_passed:
             story = (
@@ -39,14 +40,6 @@ def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
             )
             return LossExplanation("idle-limit", story, faults=(fault,))
     return None
-
-
-def _silence_around(facts: Facts, fault: RecordedFault) -> tuple[int, int]:
-    """Return when any consumer last got a message before the healing of a fault, and when one next did."""
-    history = facts.history
-    times = history.events.time[history.reads.returned[receipts(history)[1]]]
-    is_before = times < fault.heal_begin
-    return int(times[is_before].max(initial=0)), int(times[~is_before].min(initial=NEVER))
 
 
 # --- Explains the loss of messages that the cluster removed for a consumer whom the answer never reached.

@@ -5,14 +5,14 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from checkers.checks.service.measured_outages import Direction
-from checkers.checks.service.progress_with_quorum import waived_stalls
+from checkers.checks.service.progress_with_quorum import waived_outages
 from checkers.checks.service.unowed_outages import REPEATED_FAULTS, UNOWED_OUTAGES
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.claims import Claims
 from checkers.explanation.remarks.declared_remarks import declared_remarks, no_fault_text, nobody_read_text
 from checkers.explanation.remarks.machine_remark import machine_remark
 from checkers.explanation.restart_explanations import repair_sentences
+from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.operator_actions import Action, operator_actions
@@ -235,12 +235,12 @@ def _unowed_outage_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         longest = max(own, key=lambda outage: (outage["direction"] == Direction.SEND, outage["seconds"]))
         service = "Sends to" if longest["direction"] == Direction.SEND else "Deliveries from"
         faults = f" under {joined(longest['faults'], 3)}" if longest["faults"] else ""
-        outage = f"{service} {longest['scope']} were down for {longest['seconds']:.1f} s{faults}"
-        yield _remark(outage, reason)
-    if stalls := waived_stalls(facts):
-        stall = max(stalls, key=lambda one: one.end - one.begin)
-        seconds = facts.idle.non_idle_seconds((stall.onset, stall.end))
-        yield _remark(f"Sends to {stall.queue or stall.group} were down for {seconds:.1f} s", _WAIVED)
+        text = f"{service} {longest['scope']} were down for {longest['seconds']:.1f} s{faults}"
+        yield _remark(text, reason)
+    if waived := waived_outages(facts):
+        one = max(waived, key=lambda outage: outage.end - outage.begin)
+        seconds = facts.idle.non_idle_seconds((one.onset, one.end))
+        yield _remark(f"Sends to {one.queue or one.group} were down for {seconds:.1f} s", _WAIVED)
 
 
 def _remark(outage: str, reason: str) -> Remark:

@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.facts.availability.outages import MIN_OUTAGE_NS
 from checkers.facts.facts import Facts
 from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.faults.fault_effects import HARMLESS_EFFECTS, TAKES_STORE, Effect
@@ -17,7 +18,6 @@ from checkers.facts.queues.deliveries_under_way import hits_consumer
 from checkers.facts.queues.group_deliveries import occurrences
 from checkers.facts.queues.subscriptions import unsubscribed_values
 from checkers.facts.service.client_absences import hits_only_clients
-from checkers.facts.service.outages import MIN_OUTAGE_NS
 from checkers.history.columns import HANDLE, NEVER, History, Int
 from checkers.history.meta import Meta
 from checkers.results.risk import FaultRisk, Hit, RiskGap

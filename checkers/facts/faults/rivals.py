@@ -24,3 +24,8 @@ def faults_in_reach(steps: Iterable[RecordedFault], begin: int, end: int) -> lis
     """Return the faults that were active from `begin` to `end`, or so shortly before that they may still have had an
     effect. Operators' commands do not count."""
     return faults_during(steps, begin - MAX_EFFECT_DELAY_NS, end)
+
+
+def last_action(fault: RecordedFault) -> int:
+    """Return when the lab last acted for a fault: the end of its healing, or of its injection if it has none."""
+    return fault.heal_end if fault.heal_seen else fault.inject_end

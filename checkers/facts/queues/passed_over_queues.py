@@ -9,11 +9,11 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.facts.availability.outages import STABLE_SERVICE_NS, fault_end
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.queues.group_members import Members, Receipts
 from checkers.facts.service.client_absences import absent_hosts
-from checkers.facts.service.outages import STABLE_SERVICE_NS, fault_periods
 from checkers.facts.service.serving_conditions import Span
 from checkers.facts.spans import clip_spans
 from checkers.history.columns import Mask
@@ -105,8 +105,8 @@ def _may_be_one_fetch(facts: Facts, due_since: int, last_turn: int, allowed_ns: 
     """
     recovery_ns = allowed_recovery_ns(facts.history.meta)
     return last_turn <= facts.span.load_begin + recovery_ns or any(
-        period.begin - allowed_ns <= instant <= period.end + recovery_ns
-        for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True)
+        fault.inject_begin - allowed_ns <= instant <= min(fault_end(fault), facts.span.load_end) + recovery_ns
+        for fault in facts.windows
         if fault not in facts.cluster_windows or fault.may_disturb_service()
         for instant in (due_since, last_turn)
     )

@@ -59,24 +59,6 @@ def _has_successful_neighbour(rejections: Int, other_writes: Int, has_succeeded:
     return has_neighbour
 
 
-def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
-    """Mark the writes that failed although the cluster was up: they began in a gap of less than `MIN_OUTAGE_GAP_NS`
-    between served writes. `begin` and `end` are the times of all writes."""
-    if not is_served.any():
-        return np.zeros(len(begin), dtype=bool)
-    was_cluster_up = _gap_lengths_around(begin, served_at=np.sort(end[is_served])) < MIN_OUTAGE_GAP_NS
-    return was_cluster_up & ~is_served
-
-
-def _gap_lengths_around(times: Int, served_at: Int) -> Int:
-    """Return for each of the `times` the length of the gap in the sorted `served_at` that contains it: with writes
-    served at 2 and 9, the time 5 gives 7. The outer gaps end at the earliest and the latest of the `times`."""
-    earlier_count = np.searchsorted(served_at, times, side="right")
-    previous: Int = np.append(times.min(), served_at)[earlier_count]
-    following: Int = np.append(served_at, times.max())[earlier_count]
-    return following - previous
-
-
 class FaultSuccesses:
     """Counts the writes that succeeded during each fault."""
 

@@ -14,7 +14,8 @@ import msgspec
 from checkers.declarations.remedy import Remedy
 from checkers.facts.service.group_outages import GroupOutage
 from checkers.results.remarks import Remark, RemarkKind, shared_remarks
-from checkers.results.summary import VERDICT_EXIT, Cause, ExitCode, Interval
+from checkers.results.summary import VERDICT_EXIT, Cause, ExitCode, Interval, Onset, onset_text, outage_text
+from checkers.text.formatting import listed
 from lab.advice.assessment.advised_changes import Advice as Advice
 from lab.advice.assessment.advised_changes import Change as Change
 from lab.advice.assessment.program_result import ProgramRow, Programs
@@ -128,6 +129,39 @@ class Timeline:
 
 
 @dataclass(frozen=True, slots=True)
+class FurtherOutage:
+    """An outage of `who`, the producers or the consumers, that is not the downtime of an event."""
+
+    who: str
+    seconds: Interval
+    onset: Onset
+    groups: tuple[str, ...] = ()  # that were down while others served
+
+    @property
+    def is_of_event(self) -> bool:
+        """Whether it began after a fault of the event, whose downtime is then at least as long."""
+        return self.onset in (Onset.INJECTION, Onset.HEALING)
+
+    @property
+    def text(self) -> str:
+        """A clause such as "sends were also down for 5.1–5.5 s after the healing"."""
+        what = "deliveries" if self.who == CONSUMERS else f"sends to {listed(self.groups)}" if self.groups else "sends"
+        length = outage_text(self.seconds, 1)
+        if self.is_of_event:
+            return f"{what} were also down for {length} {onset_text(self.onset)}"
+        return f"apart from the event, {what} were down for {length}"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the outage as plain JSON values."""
+        return {
+            "of": self.who,
+            "seconds": list(self.seconds),
+            "began_after": self.onset.value,
+            "groups": list(self.groups),
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class Row:
     """What one event did to one cluster. A figure that was not measured is None, never 0."""
 
@@ -143,6 +177,8 @@ class Row:
     redelivered: int | None = None  # deliveries to the consumer group after a message's first
     producers_down_s: Interval | None = None  # the longest stall; without an upper bound it never ended
     consumers_down_s: Interval | None = None
+    further_outages: tuple[FurtherOutage, ...] = ()
+    waited_for_promotion: bool = False  # sends were down when the lab promoted a follower
     waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their stall ended with the fault
     is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
     promise: str = ""  # of a valid row: why it is promised, or why not
@@ -205,9 +241,15 @@ class Row:
         return self.evidence is not None and self.evidence.is_risk
 
     @property
+    def unrelated_down_s(self) -> list[Interval]:
+        """The bounds of the outages that did not begin with the event. Clients waited in them all the same."""
+        return [outage.seconds for outage in self.further_outages if not outage.is_of_event]
+
+    @property
     def has_endless_downtime(self) -> bool:
         """Whether producers or consumers still waited at the end of the run."""
-        return any(down is not None and down[1] is None for down in (self.producers_down_s, self.consumers_down_s))
+        downtimes = (self.producers_down_s, self.consumers_down_s, *self.unrelated_down_s)
+        return any(down is not None and down[1] is None for down in downtimes)
 
     @property
     def has_waited_in_window(self) -> bool:
@@ -288,6 +330,7 @@ class Row:
             "redelivered": self.redelivered,
             "producers_down_s": _interval_json(self.producers_down_s),
             "consumers_down_s": _interval_json(self.consumers_down_s),
+            "further_outages": [outage.to_json() for outage in self.further_outages],
             "downtime_samples": self.downtime_samples,
             "sampled_down_s": list(self.sampled_down_s),
             "waited_for_healing": list(self.waited_for_healing),

@@ -83,6 +83,11 @@ class _Sentences:
             (partly, "stop", "a part of the service"),
             (self._where(lambda cell: cell.stops_service, but=stopping), "stop", "the deliveries"),
             (pausing, "pause", f"the service for up to {seconds_text(longest_s)}"),
+            (
+                self._where(lambda cell: any(one.follows_healing for one in cell.outages)),
+                "interrupt",
+                "the service after the healing",
+            ),
             (unmeasured, "leave", "the service unmeasured"),
         )
         yield from (f"{self._named(cells, verb, rest)}." for cells, verb, rest in kinds if cells)

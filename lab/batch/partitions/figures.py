@@ -25,12 +25,13 @@ STOPPING_SHARE: Final = 2 / 3
 BY_FAILOVER: Final = "†"
 MAJORITY: Final = "!"
 NOT_LINEARIZABLE: Final = "≠"
+AGAIN: Final = "+"
 _NAMED_CHECKS: Final = 2
 
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """The longest time for which the worst group or queue was certainly unserved; 0 if that is not notable.
+    """A time for which the worst group or queue was certainly unserved; 0 if that is not notable.
 
     `from_s` counts from the beginning of the cut, and is None if it is not known. An outage `stops` the service if it
     went on at the healing, or took most of the cut and no steady service followed. Otherwise it is a pause. If it
@@ -42,6 +43,7 @@ class Outage:
     stops: bool = False
     is_partial: bool = False
     is_endless: bool = False
+    follows_healing: bool = False
 
     @property
     def length(self) -> str:
@@ -51,6 +53,8 @@ class Outage:
     @property
     def beginning(self) -> str:
         """When it began, in words; empty if it did so with the cut, or if that is not known."""
+        if self.follows_healing:
+            return "began after the healing"
         if self.from_s is None or abs(self.from_s) < NOTABLE_S:
             return ""
         return f"began {abs(self.from_s):.0f} s {'into' if self.from_s > 0 else 'before'} the cut"
@@ -60,8 +64,9 @@ class Outage:
 class Figures:
     """The worst of each figure in the `runs` of a cell. `shown` is the run of the cut alone that its words describe.
 
-    An outage is None if it was not measured. `single_copies` counts the acknowledged messages that only a leader had at
-    the healing, and `failover` is the run that lost this leader before the healing.
+    `sends` and `deliveries` are the longest outages, and None if they were not measured. `further` has the other
+    outages of sends. `single_copies` counts the acknowledged messages that only a leader had at the healing, and
+    `failover` is the run that lost this leader before the healing.
     """
 
     runs: Sequence[Outcome]
@@ -71,6 +76,7 @@ class Figures:
     single_copies: int
     failover: Outcome | None
     is_unfinished: bool
+    further: Sequence[Outage] = ()
 
     @property
     def worst(self) -> Outcome:
@@ -112,7 +118,7 @@ class Figures:
     @property
     def outages(self) -> list[Outage]:
         """Those of sends and deliveries that are notable."""
-        return [outage for outage in (self.sends, self.deliveries) if outage and outage.seconds]
+        return [outage for outage in (self.sends, *self.further, self.deliveries) if outage and outage.seconds]
 
     @property
     def pauses(self) -> list[Outage]:
@@ -194,11 +200,13 @@ class Figures:
             yield "deliveries stopped"
         elif course.takeover_s is None and course.kind is not CourseKind.KEPT_ELECTING:
             yield "paused" if self.outages else "kept serving"
+        if any(outage.follows_healing for outage in (sends, *self.further)):
+            yield "down after the healing"
 
     @property
     def brief(self) -> str:
         """Its most important figure in about twelve characters, with its marks."""
-        return f"{self._brief_figure()} {self.marks}".strip()
+        return f"{self._brief_figure()} {AGAIN * bool(self.further)}{self.marks}".strip()
 
     def _brief_figure(self) -> str:
         if self.lost:
@@ -230,6 +238,7 @@ def figures_of(of_cut: Sequence[Outcome], failover: Outcome | None = None, *, is
         single_copies=max((sum(course.single_copies.values()) for course in courses), default=0),
         failover=failover,
         is_unfinished=is_unfinished or not of_cut,
+        further=max(map(_further, of_cut), key=lambda outages: sum(map(_seconds, outages)), default=[]),
     )
 
 
@@ -270,17 +279,26 @@ def _sends(outcome: Outcome) -> Outage | None:
     return replace(longest, stops=True) if longest and longest.seconds and cut.course.stops_service else longest
 
 
+def _further(outcome: Outcome) -> list[Outage]:
+    """Return the notable outages of a run's sends besides the longest, in the order of time."""
+    cut, longest = _partition(outcome), _sends(outcome)
+    if cut is None or longest is None:
+        return []
+    outages = filter(None, (_recorded_outage(rto, outcome, cut) for rto in outcome.outages))
+    return [one for one in outages if one.seconds and (one.seconds, one.from_s) != (longest.seconds, longest.from_s)]
+
+
 def _deliveries(outcome: Outcome) -> Outage | None:
-    """Return the longest stall of a run's consumers, whatever has caused it. If they had none while sends were down,
+    """Return the longest outage of a run's consumers, whatever has caused it. If they had none while sends were down,
     that shows nothing, since their group may have had no message."""
     if (cut := _partition(outcome)) is None:
         return None
-    stalls = [_recorded_outage(fault.consumer_rto, outcome, cut) for fault in outcome.faults if fault.consumer_rto]
+    outages = [_recorded_outage(fault.consumer_rto, outcome, cut) for fault in outcome.faults if fault.consumer_rto]
     if other := outcome.consumer_standstill_s:
         begin_s = outcome.consumer_standstill_from_s or cut.injection.begin_s
-        stall = _outage(other, (begin_s, begin_s + other[0]), outcome, cut)
-        stalls.append(stall if outcome.consumer_standstill_from_s else replace(stall, from_s=None))
-    longest, sends = max(filter(None, stalls), key=_seconds, default=None), _sends(outcome)
+        outage = _outage(other, (begin_s, begin_s + other[0]), outcome, cut)
+        outages.append(outage if outcome.consumer_standstill_from_s else replace(outage, from_s=None))
+    longest, sends = max(filter(None, outages), key=_seconds, default=None), _sends(outcome)
     return None if sends and sends.seconds and longest == Outage() else longest
 
 
@@ -303,8 +321,10 @@ def _outage(seconds: Interval, certain: tuple[float, float], outcome: Outcome, c
     (begin_s, end_s), healed_s, measured = certain, cut.healing.begin_s, cut_of(outcome)
     has_stayed = end_s <= healed_s - LEAST_STAY_S or (end_s < healed_s and measured and measured.ended_steady)
     takes_most = least_s >= STOPPING_SHARE * (healed_s - cut.injection.end_s)
-    stops = most_s is None or begin_s < healed_s <= end_s or (takes_most and not has_stayed)
-    return Outage(least_s, round(begin_s - cut.injection.begin_s, 3), stops=stops, is_endless=most_s is None)
+    is_late = begin_s >= healed_s
+    stops = most_s is None or begin_s < healed_s <= end_s or (takes_most and not has_stayed and not is_late)
+    from_s = round(begin_s - cut.injection.begin_s, 3)
+    return Outage(least_s, from_s, stops=stops, is_endless=most_s is None, follows_healing=is_late)
 
 
 def _seconds(outage: Outage) -> float:

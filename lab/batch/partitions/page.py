@@ -82,7 +82,7 @@ def _overview(matrix: Matrix, folder: Path) -> Table:
             *[matrix.heading(column)] * has_columns,
             _linked(Span(cell.verdict, cell.tone), cell.worst, folder),
             lost_text(cell),
-            _outage_text(cell.sends) or "not measured",
+            "; ".join(map(_outage_text, [cell.sends, *cell.further])) or "not measured",
             _outage_text(cell.deliveries) or (UNTESTED if cell.sends else "not measured"),
             cell.text,
         )
@@ -148,6 +148,7 @@ def _cell_json(key: Key, cell: Figures) -> dict[str, Any]:
         "single_copies": cell.single_copies,
         "sends_down_s": cell.sends and cell.sends.seconds,
         "sends_down_from_s": cell.sends and cell.sends.from_s,
+        "further_outages": [{"seconds": one.seconds, "from_s": one.from_s} for one in cell.further],
         "deliveries_down_s": cell.deliveries and cell.deliveries.seconds,
         "deliveries_down_from_s": cell.deliveries and cell.deliveries.from_s,
         "takeover_s": course and course.takeover_s,

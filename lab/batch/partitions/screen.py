@@ -10,7 +10,7 @@ from checkers.results.remarks import RemarkKind
 from checkers.text.formatting import listed
 from checkers.text.tables import GAP, column_widths, render_columns, render_fitted
 from lab.batch.partitions.answer import answer, shortened
-from lab.batch.partitions.figures import BY_FAILOVER, MAJORITY, NOT_LINEARIZABLE, Figures, Outage, course_of
+from lab.batch.partitions.figures import AGAIN, BY_FAILOVER, MAJORITY, NOT_LINEARIZABLE, Figures, Outage, course_of
 from lab.batch.partitions.matrix import Matrix
 from lab.batch.suite_cells import INVALID, VALID
 from lab.batch.suite_table import MARKS, TableCell
@@ -28,6 +28,7 @@ MEANINGS: Final = {
     " part": "part: some sends",
     UNTESTED: f"{UNTESTED}: no message waited for a consumer",
     "–": "– not measured",
+    AGAIN: f"{AGAIN} a further outage",
     MAJORITY: f"{MAJORITY} a connected majority could have served",
     NOT_LINEARIZABLE: f"{NOT_LINEARIZABLE} not linearizable",
 }
@@ -63,7 +64,8 @@ def _figure_texts(cell: Figures, footnotes: Mapping[str, str]) -> tuple[str, str
         return f"{outage.length}{' part' * outage.is_partial} {footnotes.get(outage.beginning, '')}".strip()
 
     deliveries = text(cell.deliveries) if cell.deliveries else UNTESTED if cell.sends else "–"
-    return lost_text(cell), text(cell.sends) if cell.sends else "–", deliveries
+    sends = f" {AGAIN} ".join(map(text, [cell.sends, *cell.further])) if cell.sends else "–"
+    return lost_text(cell), sends, deliveries
 
 
 def _legend_lines(entries: Iterable[str], width: int) -> list[str]:

@@ -5,12 +5,20 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from checkers.facts.service.downtime import downtime_of
-from checkers.report.terminal import is_unnoticeable, served_until_text
+from checkers.report.terminal import extent_text, is_same_outage, is_unnoticeable, served_until_text
 from checkers.results.fault_row import FaultRow
 from checkers.results.remarks import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
-from checkers.results.summary import IDLE_CELL, NO_FAULT_CELL, RecoveryState, idle_suffix, outage_text, time_away
+from checkers.results.summary import (
+    IDLE_CELL,
+    RecoveryState,
+    further_outages,
+    idle_suffix,
+    onset_of_record,
+    onset_text,
+    outage_text,
+    time_away,
+)
 from checkers.results.verdict import Verdict
 from checkers.text.escaping import visible, visible_line
 from checkers.text.formatting import many
@@ -26,15 +34,15 @@ TARGETS_NAMED: Final = 3
 
 
 def fault_lines(verdict: Verdict, screen: Screen, *, is_minimal: bool) -> list[str]:
-    """Render the faults of a verdict with their nodes, their downtime and the messages that they lost. An outage
-    without a fault has a line of its own, and harmless commands are only counted.
+    """Render the faults of a verdict with their nodes, their downtime and the messages that they lost. Each further
+    outage has a line of its own, and harmless commands are only counted.
 
     With `is_minimal`, nodes that need a line of their own are left out.
     """
     faults = verdict.fault_rows
     rows = [_fault_line(fault, verdict) for fault in faults if not _is_harmless_command(fault, faults)]
     harmless_count = len(faults) - len(rows)
-    rows += [_outage_line(outage, verdict) for outage in verdict.outages_without_fault]
+    rows += [_outage_line(outage, verdict) for outage in further_outages(verdict.outages)]
     rows.sort(key=lambda row: row.begin_s)
     lines = _fault_table(rows, screen, "lost" if verdict.has_messages else "", is_minimal=is_minimal)
     if harmless_count:
@@ -44,7 +52,7 @@ def fault_lines(verdict: Verdict, screen: Screen, *, is_minimal: bool) -> list[s
 
 def range_legend(verdict: Verdict) -> list[str]:
     """Return the line that explains a downtime such as "3.4–3.9 s"; none if the table has no such downtime."""
-    outages = (*(fault.rto for fault in verdict.fault_rows), *verdict.outages_without_fault)
+    outages = (*(fault.rto for fault in verdict.fault_rows), *further_outages(verdict.outages))
     has_range = any(re.search(r"\d–\d", _recovery_text(outage)[0]) for outage in outages)
     return ["A range gives the lower and the upper bound of one downtime."] if has_range else []
 
@@ -113,9 +121,11 @@ class _FaultLine:
 def _outage_line(outage: Mapping[str, Any], verdict: Verdict) -> _FaultLine:
     begin, end = outage["certain"]
     text, seconds = _recovery_text(outage)
-    downtime = downtime_of(outage)
-    cells = (f"{begin:.1f}–{end:.1f} s", NO_FAULT_CELL, marked(text, Figure.DOWNTIME, verdict.remarks), "")
-    affected = visible_line(downtime.label(verdict.words)) if downtime else ""
+    faults = verdict.fault_rows
+    phrase = next((fault_phrase(fault) for fault in faults if fault.id == outage.get("fault") and len(faults) > 1), "")
+    onset = visible(onset_text(onset_of_record(outage), phrase))
+    cells = (f"{begin:.1f}–{end:.1f} s", onset, marked(text, Figure.DOWNTIME, verdict.remarks), "")
+    affected = visible_line(extent_text(outage, verdict.words))
     return _FaultLine(cells, "", (0, False, seconds, -begin), affected, begin, is_fault=False)
 
 
@@ -136,8 +146,7 @@ def _fault_line(fault: FaultRow, verdict: Verdict) -> _FaultLine:
     title = visible(phrase) + (", outcome unknown" if fault.has_unknown_outcome else "")
     title += " (no effect)" if fault.is_without_effect else ""
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
-    downtime = None if served_until_text(fault.rto) else downtime_of(fault.rto)
-    affected = visible_line(downtime.label(verdict.words)) if downtime and proven else ""
+    affected = visible_line(extent_text(fault.rto, verdict.words)) if proven and seconds else ""
     named_node = next(
         (node for node in fault.targets if phrase.endswith(tuple(f"{role} {node}" for role in ROLES_NAMED))), ""
     )
@@ -199,4 +208,4 @@ def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
         return "none", 0.0
     if rto["state"] == RecoveryState.NEVER_BACK:
         return f"{figure}, not back", float("inf")
-    return f"{figure}, same outage" if rto.get("shared_with") else figure, low if high is None else high
+    return f"{figure}, same outage" if is_same_outage(rto) else figure, low if high is None else high

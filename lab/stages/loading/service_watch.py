@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 from checkers.declarations.claims import Claims
-from checkers.facts.service.outages import STABLE_SERVICE_NS
+from checkers.facts.availability.outages import STABLE_SERVICE_NS
 from checkers.history.meta import Gates
 from lab.load.workers.messages import Progress
 from lab.load.workloads.load_clock import LoadClock

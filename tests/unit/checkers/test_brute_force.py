@@ -8,12 +8,12 @@ import pytest
 
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
 from checkers.checks.replication.one_leader_per_term import check_leaders
-from checkers.checks.service.stall_search import gaps
 from checkers.facts.causes.possible_copies import Intervals
 from checkers.facts.facts import gather
 from checkers.facts.leaders.term_leaders import prefix_maximum
 from checkers.facts.service.serving_conditions import merge_spans
 from checkers.history.event import EventType
+from checkers.history.gaps import long_gaps
 from checkers.results.verdict import Severity, Validity
 from tests.examples import examples
 from tests.unit.checkers.raft import ADDRESS, THREE, RaftStory
@@ -62,7 +62,7 @@ def test_gaps_are_the_windows_without_success(seed: int) -> None:
     begin = rng.randrange(10)
     window = rng.randrange(1, 8)
     end = begin + rng.randrange(1, 20)
-    wide_gaps = gaps(done, begin, end, window)
+    wide_gaps = long_gaps(done, (begin, end), window)
     for low, high in wide_gaps:
         assert high - low > window
         assert not any(low < moment < high for moment in done), seed

@@ -45,12 +45,14 @@ def test_the_acknowledgement_of_another_leader_is_no_risk(group, node):
     assert not fault_sends(gather(story.history()))["f"].window.has_tested
 
 
-@pytest.mark.parametrize(("begin_s", "down_s"), [(2.1, 3.0), (1.99, 3.0), (1.2, 4.2)])
-def test_downtime_begins_with_the_fault_unless_it_began_before_the_window(begin_s, down_s):
+@pytest.mark.parametrize(("begin_s", "down_s", "fault"), [(2.1, 3.0, "f"), (1.99, 3.0, "f"), (1.2, 4.2, None)])
+def test_an_outage_begins_with_the_fault_unless_it_began_before_the_window(begin_s, down_s, fault):
     story = killed(begun().at(begin_s).tell("0>s(b)")).at(5.4).tell("0<s(b)@1").at(5.5).tell("0>s(c) 0<s(c)@2")
-    lower, upper = check_recovery_time(gather(story.history())).details["service"]["f"]["rto"]
+    (outage,) = check_recovery_time(gather(story.history())).details["outages"]
+    lower, upper = outage["rto"]
+    assert outage["fault"] == fault
     assert lower == pytest.approx(down_s, abs=0.01)
-    assert upper < down_s + 0.2
+    assert upper < down_s + (0.2 if fault else 1.2)
 
 
 @pytest.mark.parametrize(("end_s", "held"), [(2.51, 0), (5.5, 1)])

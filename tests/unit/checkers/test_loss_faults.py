@@ -25,11 +25,11 @@ def two_empty_disks() -> Verdict:
     return judge(Path(__file__).parent / "recorded" / "two-empty-disks.jsonl.zst")
 
 
-def test_both_destroyed_disks_have_the_loss_and_every_fault_the_whole_outage(two_empty_disks: Verdict) -> None:
+def test_both_destroyed_disks_have_the_loss_and_the_first_of_them_the_outage(two_empty_disks: Verdict) -> None:
     screen = render_screen(two_empty_disks, two_empty_disks.summary, Screen())
     assert [re.split(r"\s{2,}", row)[1:] for row in screen.splitlines() if re.match(r"[\d.–]+ s  ", row)] == [
-        ["kill of broker-a-0", "30.3–30.4 s, same outage"],
-        ["disk loss of broker-a-2", "30.3–30.4 s, same outage", "358, same loss"],
+        ["kill of broker-a-0", "0.1 s"],
+        ["disk loss of broker-a-2", "30.3–30.4 s", "358, same loss"],
         ["disk loss of broker-a-1", "30.3–30.4 s, same outage", "358, same loss"],
     ]
     assert lost_by_fault(two_empty_disks) == {"f1": 0, "f2": 358, "f3": 358}
@@ -40,7 +40,7 @@ def test_one_figure_has_one_value(two_empty_disks: Verdict) -> None:
     summary = two_empty_disks.summary
     (level,) = two_empty_disks.record("C10").details["durability"]
     assert (level["acknowledged"], level["lost by fault"]) == (summary.acknowledged, {"destroy": summary.lost})
-    assert {tuple(fault["rto"]["rto"]) for fault in two_empty_disks.faults} == {summary.rto_s}
+    assert {tuple(fault["rto"]["rto"]) for fault in two_empty_disks.faults[1:]} == {summary.rto_s}
     assert set(re.findall(r"30\.\d+–[\d.]+ s", render_text(two_empty_disks))) == {"30.27–30.37 s"}
 
 

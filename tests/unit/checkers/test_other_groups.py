@@ -39,7 +39,7 @@ def test_a_fault_that_may_have_disturbed_the_group_shares_its_outage(target):
 
 def test_an_outage_of_a_group_that_no_fault_hit_still_exceeds_the_bound():
     verdict = outage_of_b("broker-a-0", "kill", "broker-a-1", bounds={"rto_s": 5})
-    assert downtimes(verdict) == {"cut": 8, "other": 8}
+    assert downtimes(verdict) == {"cut": 8, "other": 0}
     assert verdict.record("C14").valid is Validity.INVALID
 
 

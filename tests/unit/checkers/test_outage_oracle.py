@@ -8,18 +8,18 @@ import random
 import re
 from bisect import bisect_right
 from dataclasses import dataclass
-from itertools import pairwise
 from math import inf
 
 import numpy as np
 import pytest
 
-from checkers.checks.service.fault_recoveries import recoveries, service_recovery
+from checkers.facts.availability.outages import find_outages
+from checkers.facts.availability.timeline import Requests, Timeline
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.fault_windows import Proof
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER
-from checkers.facts.service.outages import ScopeOperations, outages
+from checkers.history.columns import NEVER
 from checkers.judging.judgement import judge
 from checkers.report.first_screen import first_screen
 from checkers.report.terminal import recovery_text
@@ -27,6 +27,7 @@ from checkers.results.summary import RecoveryState, outage_text
 from checkers.results.verdict import Validity
 from lab.cli.screens.result_screen import Screen, render_screen
 from tests.examples import sampled
+from tests.outage_recount import disagreements
 from tests.unit.checkers.story import MS, NODES, Story
 
 HISTORIES = 3000
@@ -120,12 +121,13 @@ def rule_outages(sends: list[Send], faults: list[Fault]) -> list[dict[str, float
         ]
         waits = {send: until for send in begun if (until := min(send.end, after, END)) - send.begin >= WAIT}
         unserved = [send for send in begun if send in failed or send in waits]
-        is_lone_last = after == inf and len(begun) == 1 and all(fault_end(fault) < before for fault in faults)
-        if not unserved or is_lone_last:
+        if not unserved:
             continue
+        is_lone_last = after == inf and len(begun) == 1 and all(fault_end(fault) < before for fault in faults)
         until = max(waits.get(send, send.begin) for send in unserved)
         if (
             failed
+            and not is_lone_last
             and failing is not None
             and failed[0].begin - failing["back"] < HOLD
             and not any(failing["back"] <= fault.begin <= failed[0].begin for fault in faults)
@@ -133,18 +135,8 @@ def rule_outages(sends: list[Send], faults: list[Fault]) -> list[dict[str, float
             del found[found.index(failing) + 1 :]
             failing |= {"until": until, "back": after}
             continue
-        first = unserved[0].begin
-        struck = [fault for fault in faults if before <= fault.begin <= first]
-        is_other_lasting = any(fault.begin < before <= fault_end(fault) for fault in faults)
-        found.append(
-            {
-                "since": min(first, struck[-1].injected) if struck else first,
-                "until": until,
-                "last ack": struck[0].begin if struck and not is_other_lasting else before,
-                "back": after,
-                "noticed": min(send.begin + (0 if send in failed else WAIT) for send in unserved),
-            }
-        )
+        back = min(begun[0].end, END) if is_lone_last else after
+        found.append({"since": unserved[0].begin, "until": until, "last ack": before, "back": back})
         failing = found[-1] if failed else failing
     return found
 
@@ -157,43 +149,9 @@ def last_send(run: Run) -> int:
     return min(END, max(send.end for send in run.sends))
 
 
-def longest_gap(sends: list[Send], fault: Fault, end: int, *, whole: bool = False) -> float:
-    """Return the longest time without an acknowledgement that overlaps a fault: whole, or from the injection on."""
-    acks = sorted(send.end for send in sends if send.answer == PROMISED)
-    before = max((ack for ack in acks if whole and ack <= fault.begin), default=fault.begin)
-    gaps = pairwise([before, *(ack for ack in acks if ack > fault.begin), end])
-    return max(stop - start for start, stop in gaps if start <= fault_end(fault))
-
-
-def rule_figures(run: Run) -> list[tuple[float, float]]:
-    """Return the figure of each fault by the documented rule."""
-    scopes = [run.sends, *([send for send in run.sends if send.queue == queue] for queue in QUEUES)]
-    found = [outage for sends in scopes for outage in rule_outages(sends, run.faults)]
-    events = [at for fault in run.faults for at in (fault.begin, fault.heal) if at is not None]
-    figures: list[tuple[float, float]] = []
-    for fault in run.faults:
-        next_event = min((at for at in events if at > fault_end(fault)), default=inf)
-        own = [
-            outage
-            for outage in found
-            if outage["until"] >= fault.begin
-            and (outage["since"] <= fault_end(fault) or outage["noticed"] < next_event)
-        ]
-        used = [sends for sends in scopes if any(send.begin >= fault.begin for send in sends)]
-        if own:
-            upper = max(outage["back"] - outage["last ack"] for outage in own)
-            lower = max(outage["until"] - outage["since"] for outage in own)
-            figures.append((lower, max(upper, longest_gap(run.sends, fault, last_send(run)))))
-        else:
-            figures.append(
-                (0, max((longest_gap(sends, fault, last_send(run), whole=True) for sends in used), default=inf))
-            )
-    return figures
-
-
-def measured_figures(run: Run) -> list[tuple[float, float]]:
-    """Return the figure of each fault as the check measures it, without the cost of a whole history."""
-    windows = [
+def measured_outages(run: Run) -> list[dict[str, float]]:
+    """Return the outages that the lab finds, without the cost of a whole history."""
+    faults = [
         RecordedFault(
             f"f{number}", "kill", "", (), "", fault.begin * MS, fault.injected * MS, (fault.heal or END) * MS,
             (fault.healed or END) * MS, Proof.TRUE, Proof.TRUE, fault.heal is not None, fault.heal is None, (), {},
@@ -201,34 +159,20 @@ def measured_figures(run: Run) -> list[tuple[float, float]]:
         )
         for number, fault in enumerate(run.faults)
     ]  # fmt: skip
-    parts = {"send": run.sends} | {f"send {queue}": [s for s in run.sends if s.queue == queue] for queue in QUEUES}
-    rows = []
-    for name, sends in parts.items():
-        if sends:
-            begin, end, answer = np.array([(send.begin * MS, send.end * MS, send.answer) for send in sends]).T
-            scope = ScopeOperations(name, begin, end, answer)
-            found = outages(scope, windows, (0, END * MS))
-            rows.append(recoveries(scope, found, windows, END * MS, last_send(run) * MS))
-    services = [service_recovery(of_fault) for of_fault in zip(*rows, strict=True)]
-    return [(round(row.lower * 1000, 3), round(row.upper * 1000, 3)) for row in services if row is not None]
+    begin, end, answer = np.array([(send.begin * MS, send.end * MS, send.answer) for send in run.sends]).T
+    found = find_outages(Timeline(Requests.SENDS, "", begin, end, answer), faults, (0, END * MS))
+    times = ([inf if time == NEVER else time / MS for time in (*one.certain, *one.possible)] for one in found)
+    return [dict(zip(("since", "until", "last ack", "back"), four, strict=True)) for four in times]
 
 
 @pytest.mark.parametrize("first", sampled(range(0, HISTORIES, HISTORIES_OF_A_TEST), 1))
-def test_every_figure_follows_the_rule_and_is_never_shorter_than_the_outage(first: int) -> None:
+def test_every_outage_follows_the_rule(first: int) -> None:
     long_outages = 0
     for seed in range(first, first + HISTORIES_OF_A_TEST):
         run = random_run(seed)
-        figures = measured_figures(run)
-        assert figures == rule_figures(run), f"seed {seed}"
-        for fault, (lower, upper) in zip(run.faults, figures, strict=True):
-            assert lower <= upper, f"seed {seed}"
-            for start, stop in run.downs:
-                if start <= fault_end(fault) and stop > fault.begin:
-                    down = min(stop, last_send(run)) - max(start, fault.begin)
-                    assert upper >= down, f"seed {seed}"
-                    long_outages += lower > 2000
-            if not run.downs and all(send.answer == PROMISED for send in run.sends):
-                assert lower == 0, f"seed {seed}"
+        outages = measured_outages(run)
+        assert outages == rule_outages(run.sends, run.faults), f"seed {seed}"
+        long_outages += sum(outage["until"] - outage["since"] > 2000 for outage in outages)
     assert long_outages > HISTORIES_OF_A_TEST / 2
 
 
@@ -255,29 +199,26 @@ def history_of(run: Run, bound_s: float) -> Story:
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_every_place_shows_the_figure_of_the_rule(seed: int) -> None:
+def test_every_outage_is_shown_and_belongs_to_a_fault_before_it(seed: int) -> None:
     run = random_run(seed)
     bound_s = 2
-    figures = [(lower / 1000, None if upper == inf else upper / 1000) for lower, upper in rule_figures(run)]
-    verdict = judge(history_of(run, bound_s).events, only=["C14"])
-    assert [tuple(fault["rto"]["rto"]) for fault in verdict.faults] == figures
-    lower = max(low for low, _ in figures)
-    upper = max(inf if high is None else high for _, high in figures)
-    longest = (lower, None if upper == inf else upper)
-    assert verdict.summary.rto_s == longest
+    history = history_of(run, bound_s).history()
+    verdict = judge(history, only=["C14"])
+    assert list(disagreements(history, verdict.outages, verdict.faults)) == []
+    lower, upper = verdict.summary.rto_s
+    upper = inf if upper is None else upper
+    downs_s = [(min(_back(run.downs, start), last_send(run)) - start) / 1000 for start, _ in run.downs]
+    assert upper >= max(downs_s, default=0)
     expected = Validity.INVALID if lower > bound_s else Validity.UNKNOWN if upper > bound_s else Validity.VALID
     assert verdict.record("C14").valid is expected
-    assert first_screen(verdict.summary).figures[-1][0] == outage_text(longest)
+    assert first_screen(verdict.summary).figures[-1][0] == outage_text(verdict.summary.rto_s)
     screen = render_screen(verdict, verdict.summary, Screen(columns=500))
-    rows = [re.split(r"\s{2,}", row)[2] for row in screen.splitlines() if re.match(r"[\d.–]+ s  ", row)]
-    for fault, row, figure in zip(verdict.faults, rows, figures, strict=True):
-        assert outage_text(figure) in recovery_text(fault["rto"])
-        if until_s := fault["rto"].get("served_until"):  # the row of a later fault has the figure
-            assert row == f"began only at {until_s:.1f} s"
-            assert fault["rto"]["certain"][0] > until_s - 0.5
-            assert any(other.startswith((f"{figure[0]:.1f}", f"> {figure[0]:.1f}")) for other in rows)
-        else:
-            assert row.partition(",")[0] == outage_text(figure, digits=1) or (row, figure[0]) == ("none", 0)
+    shown = [re.split(r"\s{2,}", row)[2] for row in screen.splitlines() if re.match(r"[\d.–]+ s  ", row)]
+    injected_s = {fault.id: fault.injection.begin_s for fault in verdict.fault_rows}
+    for outage in verdict.outages:
+        least_s = f"{outage['rto'][0]:.1f}" if outage["rto"][0] else "≤"
+        assert any(text.removeprefix("> ").startswith(least_s) for text in shown)
+        assert outage["fault"] is None or injected_s[outage["fault"]] < outage["certain"][0] + WAIT / 1000
 
 
 @pytest.mark.parametrize(("gap_s", "text"), [(0.3, "none seen (≤ 0.30 s)"), (11.55, "≤ 11.55 s")])

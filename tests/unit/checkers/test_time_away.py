@@ -1,5 +1,6 @@
 """A time in which no send is answered with SEND_OK is downtime, whatever else the answers are."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -9,9 +10,12 @@ import pytest
 from checkers.history.builder import load_history
 from checkers.history.meta import Bounds
 from checkers.judging.judgement import judge
+from checkers.report.html import render_html
 from checkers.report.terminal import render_text
 from checkers.results.summary import time_away
 from checkers.results.verdict import Severity, Validity
+from lab.cli.screens.output_device import Screen
+from lab.cli.screens.result_faults import fault_lines
 from tests.unit.checkers.outage_stories import CUT_THEN_LOST, PERIOD_S, history_of, send
 from tests.unit.checkers.story import NODES, QUEUE, Story
 
@@ -38,15 +42,31 @@ def test_weaker_answers_are_a_time_away_and_the_next_fault_prolongs_it(bound, ex
 
 
 @pytest.mark.parametrize(
-    ("earlier", "served_until"),
-    [([], 12), ([(5, "x")], None), ([(5, "x"), (6, "<")], None), ([(11.7, "x")], None)],
+    ("earlier", "owners", "cut_s"),
+    [
+        ([], ["lost"], 0),
+        ([(5, "x")], ["cut"], 11),
+        ([(5, "x"), (7, "<")], ["cut", "lost"], 2),
+        ([(11.7, "x")], ["cut"], 4),
+    ],
     ids=["served", "down at once", "a shorter outage of its own", "down just before"],
 )
-def test_a_fault_does_not_show_the_downtime_that_began_with_a_later_one(earlier, served_until):
+def test_an_outage_belongs_to_the_fault_after_which_it_began(earlier, owners, cut_s):
     verdict = told([(0, "<"), *earlier, (12.1, "x"), (16, "<")], CUT_THEN_LOST[1])
-    cut, lost = (fault["rto"].get("served_until") for fault in verdict.faults)
-    assert (cut and round(cut), lost) == (served_until, None)
-    assert ("began only at 12.0 s" in render_text(verdict)) is bool(served_until)
+    assert [outage["fault"] for outage in verdict.outages] == owners
+    assert round(verdict.faults[0]["rto"]["rto"][0]) == cut_s
+    assert render_text(verdict).count("same outage") == (owners == ["cut"])
+
+
+def test_an_outage_after_the_healing_is_on_the_screen_and_on_the_page():
+    history = load_history(Path(__file__).parent / "recorded" / "outage-after-healing.jsonl.zst")
+    verdict = judge(history, only=["C14"])
+    assert [(one["fault"], one["began_after"]) for one in verdict.outages] == [("f1", "injection"), ("f1", "healing")]
+    row = fault_lines(verdict, Screen(columns=200), is_minimal=False)[-1]
+    assert re.split(r"\s{2,}", row) == ["38.3–43.4 s", "after the healing", "5.1–5.5 s"]
+    for text in (render_text(verdict), render_html(verdict, history)):
+        assert "after the healing" in text
+        assert re.search(r"5\.1\d–5\.47 s", text)
 
 
 def test_a_queue_that_came_back_for_a_moment_hides_none_that_did_not():

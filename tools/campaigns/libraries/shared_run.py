@@ -13,10 +13,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from checkers.history.gaps import longest_gap_s
 from checkers.programs.faults import FaultTimes, fault_end_ns
 from checkers.programs.handling import handled_counts
 from checkers.programs.judge import fault_findings
-from checkers.programs.standstill import LATE_ANSWER_NS, longest_silence_s
+from checkers.programs.standstill import LATE_ANSWER_NS
 from lab.apps.background.cluster import Cluster
 from lab.apps.background.trial import Application, checked_trial, with_probe_topic
 from lab.apps.program_faults.trial_faults import FaultedPrograms
@@ -134,7 +135,7 @@ def _await_end(shops: Sequence[_Shop], faults: Sequence[FaultTimes]) -> None:
         remaining_s = caught_up + shop.case.library.redelivery_s - time.monotonic()
         await_handling(shop.keys, [shop.consumer], remaining_s)
         has_resumed = shop.has_sent_after(healed_ns)
-        stall_of = partial(longest_silence_s, since_ns=faults[0].at_ns, until_ns=end_ns)
+        stall_of = partial(longest_gap_s, span=(faults[0].at_ns, end_ns))
         shop.result = replace(
             shop.result,
             sending_stall_s=stall_of(list(shop.producer.acknowledged_ns)) if has_resumed else None,

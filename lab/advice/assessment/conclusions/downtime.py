@@ -1,15 +1,11 @@
-"""How long producers or consumers stalled in the rows of a table."""
+"""How long producers or consumers were down in the rows of a table."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
-from typing import Final
 
 from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Result, Row
 from lab.advice.events.event import Victim
-
-SHORTEST_STOP_S: Final = 1.0
-"""The lab promotes a follower after a few seconds. If sends paused for less, the old leader still took them."""
 
 
 class Stop(Enum):
@@ -56,14 +52,12 @@ def service_stop(row: Row) -> Stop | None:
         return Stop.CONSUMERS
     if row.groups_down:
         return Stop.ONE_GROUP if row.needs_promotion or PRODUCERS in row.waited_for_healing else None
-    _, longest_pause_s = row.producers_down_s or (0.0, None)
-    has_kept_serving = longest_pause_s is not None and longest_pause_s < SHORTEST_STOP_S
-    return Stop.OPERATOR if row.needs_promotion and not has_kept_serving else None
+    return Stop.OPERATOR if row.waited_for_promotion else None
 
 
 def summarize_downtime(rows: Sequence[Row], who: str) -> Downtime:
-    """Return in which events the stall of `who`, the producers or the consumers, never ended or ended only with the
-    fault, and the longest stall of the other events."""
+    """Return in which events the outage of `who`, the producers or the consumers, never ended or ended only with the
+    fault, and the longest outage of the other events."""
     endless = []
     until_healed = []
     recovered = []
@@ -89,6 +83,7 @@ def longest_wait(rows: Sequence[Row]) -> Wait | None:
     """Return the longest wait of producers or consumers in these events, by its upper bound, and without the time until
     the lab ended a fault. Return None if they never waited."""
     waits = [(seconds, row) for row in rows for who in (PRODUCERS, CONSUMERS) if (seconds := row.own_wait_s(who))]
+    waits += [(upper_s, row) for row in rows for _, upper_s in row.unrelated_down_s if upper_s]
     if not waits:
         return None
     longest_s, longest_row = max(waits, key=lambda pair: pair[0])

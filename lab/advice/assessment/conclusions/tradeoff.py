@@ -88,10 +88,16 @@ def advice_benefit(candidate: Candidate) -> Benefit:
         still_failing=failing,
         unavoidable=unavoidable_rows,
         unconfirmed=[row for row in unhelped if row not in unavoidable_rows],
-        still_stopping=[row for row in stopped if service_stop(advised[row.event])],
+        still_stopping=[row for row in stopped if _is_same_stop(row, advised[row.event])],
         resuming=[row for row in stopped if row in passing and not service_stop(advised[row.event])],
         not_repeated=len(without_result) - len(unhelped),
     )
+
+
+def _is_same_stop(row: Row, advised: Row) -> bool:
+    """Return whether the service stops with the advice as without it. The stop of one group is not the cluster's."""
+    stops = service_stop(row), service_stop(advised)
+    return all(stops) and (stops[0] is Stop.ONE_GROUP) == (stops[1] is Stop.ONE_GROUP)
 
 
 def count_remaining_known_losses(candidate: Candidate) -> int:
@@ -109,8 +115,9 @@ def advice_cost(candidate: Candidate, steps: Sequence[AdviceStep]) -> Cost:
     worse_rows = {kind: [row for row in candidate.rows if (row.event, kind) in worsenings] for kind in Worse}
 
     worse_events = {event for event, _ in worsenings}
-    resumed_before = {row.event for row in candidate.rows if not service_stop(row)} - worse_events
-    newly_stopped = {row.event: row for row in advised_rows if row.event in resumed_before and service_stop(row)}
+    before = {row.event: row for row in candidate.rows if row.event not in worse_events}
+    stopped = (row for row in advised_rows if row.event in before and service_stop(row))
+    newly_stopped = {row.event: row for row in stopped if not _is_same_stop(before[row.event], row)}
 
     expected = {cost.event: cost for step in steps for cost in step.expected_costs}
     stops_without_replica = any(step.stops_sends for step in steps)

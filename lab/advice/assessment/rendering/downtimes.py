@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
+from checkers.results.fault_course import NOTABLE_S
 from checkers.text.formatting import listed, many
-from lab.advice.assessment.conclusions.downtime import SHORTEST_STOP_S, longest_wait
+from lab.advice.assessment.conclusions.downtime import longest_wait
 from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Row
 from lab.stages.results.formatting import cell
 
@@ -24,7 +25,7 @@ def notable_recovery_s(row: Row, who: str) -> float:
     if who not in row.waited_for_healing or not row.until_healing_s.get(who):
         return 0.0
     recovery_s = row.own_wait_s(who)
-    return recovery_s if recovery_s is not None and recovery_s >= SHORTEST_STOP_S else 0.0
+    return recovery_s if recovery_s is not None and recovery_s >= NOTABLE_S else 0.0
 
 
 def recovery_texts(row: Row) -> list[str]:

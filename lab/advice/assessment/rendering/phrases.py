@@ -143,6 +143,7 @@ def _remark_texts(row: Row) -> Iterator[str]:
     if row.without_procedure:
         yield row.without_procedure.text
     yield from map(_group_outage_text, row.groups_down)
+    yield from (outage.text for outage in row.further_outages)
     yield samples_text(row)
     if row.exceeds_downtime:
         yield "Producers or consumers stalled for longer than --downtime allows."

@@ -57,6 +57,7 @@ def events_table(
 
     below = [
         *_footnotes(parts.shown),
+        *_further_outage_texts(rows),
         longest_recovery_text(recovering) if sums_recoveries else "",
         _total_duplicates_text(duplicating) if sums_duplicates else "",
         *(f"{', '.join(events)}: {remark}" for remark, events in _events_by_remark(parts.shown, settings).items()),
@@ -112,6 +113,15 @@ def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
         yield f"{UNTIL_HEALED} includes the time until the lab ended the fault"
     if any(row.groups_down for row in rows):
         yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
+
+
+def _further_outage_texts(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield a line for each outage that no cell shows, after the events whose runs had it."""
+    events_by_outage: dict[str, list[str]] = {}
+    for row in rows:
+        for outage in row.further_outages:
+            events_by_outage.setdefault(outage.text, []).append(row.event)
+    yield from (f"{listed(dict.fromkeys(events))}: {text}" for text, events in events_by_outage.items())
 
 
 def _folded_texts(parts: Folded) -> Iterator[str]:

@@ -18,6 +18,7 @@ def apply_downtime_limit(event: Event, row: Row, faults: Mapping[str, ObservedFa
     So does one that lasted until the lab promoted a follower, since a human operator may take any time.
     """
     stalls = [interval for interval in (row.producers_down_s, _consumers_stall(event, row)) if interval is not None]
+    stalls += row.unrelated_down_s
     if any(lower - row.processor_wait_s - row.machine_stalled_s > allowed_s for lower, _ in stalls):
         return replace(row, exceeds_downtime=True)
     if row.stalls:

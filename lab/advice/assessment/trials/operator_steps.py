@@ -1,6 +1,6 @@
 """What the lab did as an operator during an event, and which losses are due to that."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from checkers.declarations.claims import Claims
@@ -22,10 +22,19 @@ def promoted_nodes(faults: Mapping[str, ObservedFault]) -> tuple[str, ...]:
 def has_waited_for_promotion(faults: Mapping[str, ObservedFault]) -> bool:
     """Return whether producers or consumers were down when the lab promoted a follower. Their downtime then depends on
     how soon an operator acts."""
+    spans = (span for fault in faults.values() for span in (fault.producers_span, fault.consumers_span))
+    return _cover_promotion(spans, faults)
+
+
+def have_producers_waited_for_promotion(faults: Mapping[str, ObservedFault]) -> bool:
+    """Return the same for the producers alone. If not, the old leader still took their sends."""
+    return _cover_promotion((fault.producers_span for fault in faults.values()), faults)
+
+
+def _cover_promotion(outages: Iterable[tuple[float, float] | None], faults: Mapping[str, ObservedFault]) -> bool:
     promotions = (faults[name] for name in (FIRST_PROMOTION, OPERATOR) if name in faults)
     promoted_s = [promotion.span[0] for promotion in promotions if promotion.span and promotion.targets]
-    outages = (span for fault in faults.values() for span in (fault.producers_span, fault.consumers_span) if span)
-    return any(begin < time <= end for begin, end in outages for time in promoted_s)
+    return any(begin < time <= end for begin, end in filter(None, outages) for time in promoted_s)
 
 
 def count_lost_by_promotion(outcome: Outcome, faults: Mapping[str, ObservedFault], claims: Claims) -> int:

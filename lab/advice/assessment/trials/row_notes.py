@@ -18,7 +18,6 @@ from lab.advice.assessment.trials.outcomes import (
     lost_count,
     roll_handover,
 )
-from lab.advice.assessment.trials.standstills import standstill_notes
 from lab.advice.events.event import Event, Victim
 from lab.advice.events.observed import Observed, ObservedFault
 from lab.stages.results.outcome import Outcome
@@ -53,7 +52,6 @@ def row_notes(event: Event, outcome: Outcome, observed: Observed, claims: Claims
         yield _BOUND_IGNORED
     elif outcome.verdict == VALID:
         yield from texts_of(outcome.sentences_of(SentenceKind.NO_RISK))
-    yield from standstill_notes(event, outcome)
     if (handover := roll_handover(faults)) is not None and event.victim is not Victim.ALL_BROKERS:
         yield from _roll_notes(handover, observed)
     if killed := sum(fault.was_killed for fault in faults.values()):

@@ -9,8 +9,9 @@ import msgspec
 
 from checkers.declarations.claims import Claims
 from checkers.history.lab_events import STALLED_METRIC
+from checkers.results.fault_row import parse_fault_rows
 from checkers.results.reasons import SentenceKind, distinct_sentences, texts_of
-from checkers.results.summary import Interval
+from checkers.results.summary import Interval, worst_recovery
 from lab.advice.assessment.result import (
     INVALID,
     NOT_TRIED,
@@ -23,7 +24,17 @@ from lab.advice.assessment.result import (
     RowVerdict,
 )
 from lab.advice.assessment.trials.downtime_limit import apply_downtime_limit
-from lab.advice.assessment.trials.operator_steps import count_lost_by_promotion, operator_text, promoted_nodes
+from lab.advice.assessment.trials.downtimes import (
+    group_outages,
+    other_outages,
+    times_until_healing,
+)
+from lab.advice.assessment.trials.operator_steps import (
+    count_lost_by_promotion,
+    have_producers_waited_for_promotion,
+    operator_text,
+    promoted_nodes,
+)
 from lab.advice.assessment.trials.outcomes import (
     clients_that_waited,
     is_fully_decided,
@@ -38,12 +49,6 @@ from lab.advice.assessment.trials.outcomes import (
 )
 from lab.advice.assessment.trials.row_notes import row_notes
 from lab.advice.assessment.trials.row_reasons import failed_check_clauses, reason_text
-from lab.advice.assessment.trials.standstills import (
-    group_outages,
-    longest_consumer_stall,
-    longest_producer_stall,
-    times_until_healing,
-)
 from lab.advice.assessment.trials.timeline import build_timeline
 from lab.advice.events.event import Event, Victim
 from lab.advice.events.evidence import Proof, evidence_of, missing_proof
@@ -66,11 +71,16 @@ def examine_evidence(outcome: Outcome, verdict: Mapping[str, Any], evidence: Seq
     A valid run becomes unknown if it lacks any `evidence` that its event put messages at risk, so that it is repeated
     and never counts as survived.
     """
-    outcome = replace(outcome, examined=msgspec.to_builtins(observed_from(verdict)))
+    outcome = replace(outcome, rto_s=downtime_of_faults(verdict), examined=msgspec.to_builtins(observed_from(verdict)))
     if outcome.verdict != VALID or (no_risk := missing_proof(evidence, outcome)) is None:
         return outcome
     sentences = distinct_sentences([no_risk.text, *outcome.sentences])
     return replace(outcome, verdict=UNKNOWN, passed=False, why=texts_of(sentences), sentences=sentences)
+
+
+def downtime_of_faults(verdict: Mapping[str, Any]) -> Interval | None:
+    """Return the longest outage of sends in a run, without those that belong to no fault."""
+    return worst_recovery(fault.rto for fault in parse_fault_rows(verdict["faults"]))
 
 
 def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row:
@@ -145,8 +155,9 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
         redelivered=outcome.redelivered,
         # the service
         fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
-        producers_down_s=longest_producer_stall(event, outcome),
-        consumers_down_s=longest_consumer_stall(outcome, observed),
+        producers_down_s=outcome.rto_s,
+        consumers_down_s=outcome.consumer_rto_s,
+        further_outages=tuple(other_outages(event, outcome, observed)),
         groups_down=group_outages(event, observed),
         waited_for_healing=waited,
         stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
@@ -155,6 +166,7 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
         # how the run went
         operator=operator_text(faults, claims, event.operated(claims), by_promotion),
         needs_promotion=bool(promoted_nodes(faults)),
+        waited_for_promotion=have_producers_waited_for_promotion(faults),
         handover=None if event.victim is Victim.ALL_BROKERS else roll_handover(faults),
         processor_wait_s=longest_processor_wait(faults).get("s", 0.0),
         overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),

@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from lab.advice.assessment.result import CONSUMERS, PRODUCERS, UNKNOWN, VALID, Row
-from lab.advice.assessment.trials.standstills import longest_interval
+from lab.advice.assessment.trials.downtimes import longest_interval
 from lab.advice.events.event import Event
 from lab.advice.findings.forecast import Failure
 from lab.apps.fault_steps.timers import MOST_SAMPLES
@@ -29,13 +29,14 @@ def samples_wanted(event: Event, longest_s: float, allowed_s: float) -> int:
 
 def longest_down_s(row: Row) -> float:
     """Return the longer downtime of producers and consumers by its upper bound, or by the lower if it has none."""
-    downtimes = filter(None, (row.producers_down_s, row.consumers_down_s))
+    downtimes = filter(None, (row.producers_down_s, row.consumers_down_s, *row.unrelated_down_s))
     return float(max((lower if upper is None else upper for lower, upper in downtimes), default=0.0))
 
 
 def merge_downtimes(row: Row, runs: Sequence[Row]) -> Row:
     """Return the result of an event with the longest downtimes and the most duplicates that any of its `runs` had."""
     for other in runs:
+        row = replace(row, further_outages=tuple(dict.fromkeys((*row.further_outages, *other.further_outages))))
         for who in (PRODUCERS, CONSUMERS):
             row = _take_longer_downtime(row, other, who)
         if other.second_copies:

@@ -16,9 +16,9 @@ from checkers.results.summary import worst_recovery
 from checkers.text.formatting import many
 from lab.advice.assessment.cluster_variant import Variant
 from lab.advice.assessment.result import INVALID, VALID
+from lab.advice.assessment.trials.downtimes import unexplained_gap_s
 from lab.advice.assessment.trials.outcomes import lost_count
-from lab.advice.assessment.trials.rows import examine_evidence
-from lab.advice.assessment.trials.standstills import unexplained_gap_s
+from lab.advice.assessment.trials.rows import downtime_of_faults, examine_evidence
 from lab.advice.events.event import Event
 from lab.advice.events.evidence import Proof
 from lab.advice.events.observed import ObservedFault, observed_from, observed_in
@@ -115,7 +115,8 @@ def examine_shared_run(
             part = examine_evidence(_narrow_to_fault(outcome, fault), single_verdict, evidence[name])
             if part.verdict == VALID and fault.injection_evidence.get("recovered", True):
                 parts[name] = msgspec.to_builtins(part)
-    return replace(outcome, examined={**msgspec.to_builtins(observed_from(verdict)), _PARTS: parts})
+    examined = {**msgspec.to_builtins(observed_from(verdict)), _PARTS: parts}
+    return replace(outcome, rto_s=downtime_of_faults(verdict), examined=examined)
 
 
 def extract_part(event: str, shared: Outcome) -> Outcome | None:
@@ -156,7 +157,7 @@ def _narrow_to_fault(outcome: Outcome, fault: FaultRow) -> Outcome:
     """
     return replace(
         outcome,
-        rto_s=worst_recovery([fault.rto]),
+        outages=tuple(outage for outage in outcome.outages if outage["fault"] in (fault.id, None)),
         consumer_rto_s=worst_recovery([fault.consumer_rto]),
         second_copies=None if outcome.second_copies else outcome.second_copies,
         redelivered=None if outcome.redelivered else outcome.redelivered,

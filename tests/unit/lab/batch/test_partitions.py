@@ -310,13 +310,17 @@ BROKEN = replace(outcome(CourseKind.KEPT_SERVING, "invalid"), records=(Check("C1
     ("run", "text", "tone"),
     [
         (SERVING, "kept serving", "valid"),
-        (outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1), "failed over after 3.1 s", "valid"),
+        (
+            outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1),
+            "failed over after 3.1 s; down after the healing",
+            "valid",
+        ),
         (outcome(CourseKind.PAUSED, sends=(0, 8)), "paused", "valid"),
         (outcome(CourseKind.PAUSED, sends=(0, 29, "groups")), "some sends stopped", "stopped"),
         (outcome(CourseKind.KEPT_ELECTING, sends=(2, 23.4)), "kept holding elections; sends stopped", "stopped"),
         (outcome(CourseKind.KEPT_SERVING, deliveries=(1, 29)), "deliveries stopped", "stopped"),
         (replace(SERVING, consumer_standstill_s=(28.0, 29.0)), "deliveries stopped", "stopped"),
-        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "paused", "valid"),
+        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "paused; down after the healing", "valid"),
         (ALONE, "900 messages on one node only; kept serving", "unpromised"),
         (BROKEN, "fails progress-with-quorum; kept serving", "invalid"),
         (replace(SERVING, verdict="unknown", undecided_checks=("x",)), "could not decide x; kept serving", "unknown"),
@@ -330,6 +334,17 @@ def test_words_and_colour_follow_from_the_verdict_and_the_figures(run, text, ton
     assert ("No cut stops the service." in answer(matrix)) == (
         cell.verdict != "unknown" and bool(cell.sends) and not cell.outages
     )
+
+
+def test_a_cell_shows_an_outage_after_the_healing(matrix_of):
+    failover = outcome(CourseKind.FAILED_OVER, sends=(0, 8), takeover_s=7.0)
+    healed_s = failover.faults[0].healing.begin_s
+    later = {"state": "recovered", "rto": [5.1, 5.5], "certain": [healed_s + 1, healed_s + 6.1]}
+    matrix = matrix_of({"cut": replace(failover, outages=(failover.faults[0].rto, later))})
+    (cell,) = matrix.figures.values()
+    assert [(one.seconds, one.beginning) for one in cell.further] == [(5.1, "began after the healing")]
+    assert (cell.text, cell.brief) == ("failed over after 7.0 s; down after the healing", "failover 8 s +")
+    assert "Cuts that interrupt the service after the healing: cut." in answer(matrix)
 
 
 def ended_steady(run):

@@ -246,7 +246,7 @@ def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(shari
 @pytest.mark.slow
 def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, records=(Check(RECOVERY, metrics={"largest gap s": 40.0}),))})
-    assert [row.producers_down_s[1] for row in rows] == [40.0, 4.2]
+    assert [row.unrelated_down_s for row in rows] == [[(0.0, 40.0)], []]
 
 
 @pytest.mark.slow

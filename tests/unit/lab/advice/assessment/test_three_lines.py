@@ -60,8 +60,8 @@ def lines_of(result):
         ({}, Stop.PRODUCERS),
         ({"groups_down": GROUP}, Stop.ONE_GROUP),
         ({"waited_for_healing": ("consumers",)}, Stop.CONSUMERS),
-        ({"waited_for_healing": (), "needs_promotion": True, "producers_down_s": (8.0, 8.1)}, Stop.OPERATOR),
-        ({"waited_for_healing": (), "needs_promotion": True, "producers_down_s": (0.0, 0.1)}, None),
+        ({"waited_for_healing": (), "needs_promotion": True, "waited_for_promotion": True}, Stop.OPERATOR),
+        ({"waited_for_healing": (), "needs_promotion": True, "producers_down_s": (1.3, 1.4)}, None),
         ({"waited_for_healing": (), "groups_down": GROUP}, None),
         ({"victim": Victim.ALL_BROKERS}, None),
         ({"victim": Victim.CONSUMER, "waited_for_healing": ("consumers",)}, None),
@@ -136,6 +136,9 @@ def test_a_group_that_stops_only_with_the_advice_is_a_cost():
     step = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(stopped,))
     assert advice_cost(candidate(LOSING), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
     assert not advice_cost(candidate(stopped), [step]).new_stops
+    whole = replace(LOSING, needs_promotion=True, waited_for_promotion=True)
+    assert advice_cost(candidate(whole), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
+    assert not advice_benefit(candidate(whole, steps=(step,))).still_stopping
 
 
 @pytest.mark.slow

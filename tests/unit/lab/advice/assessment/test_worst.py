@@ -5,12 +5,19 @@ from pathlib import Path
 
 import pytest
 
+from checkers.declarations.claims import Claims
 from checkers.results.reasons import Sentence, SentenceKind
 from checkers.results.summary import Cause
+from lab.advice.assessment.conclusions.downtime import service_stop
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
+from lab.advice.assessment.rendering.screen import render_text
 from lab.advice.assessment.result import Result
+from lab.advice.assessment.trials.rows import build_row, examine_evidence
+from lab.advice.events.catalogue import EVENTS
+from lab.apps.fault_steps.faults import OPERATOR
 from lab.stages.results.outcome import RECOVERY, Check
 from lab.systems.downloads.program_files import digest_of_programs
+from tests.assessments import assessment, candidate
 from tests.typed_commands import typed
 from tests.unit.lab.advice.assessment.played_assessment import SURVIVED, assess
 from tests.unit.lab.advice.assessment.played_assessment import runs as runs
@@ -139,3 +146,19 @@ def test_a_further_hard_link_is_no_new_program_and_a_replaced_one_is(tmp_path):
     server.unlink()
     server.write_text("two")
     assert digest_of_programs([str(server)]) != before
+
+
+def test_an_event_is_not_charged_with_an_outage_that_began_before_it():
+    """Sends waited for 1.3 s well before the isolation. The old master took them until the lab promoted its slave."""
+    before = {"fault": None, "began_after": "no fault", "state": "recovered", "rto": [1.3, 1.4]}
+    unharmed = {"state": "none visible", "rto": [0.0, 0.17]}
+    faults = [
+        {"id": "leader", "kind": "partition", "from": [10, 10.1], "to": [25, 25.1], "rto": unharmed},
+        {"id": OPERATOR, "kind": "promote", "targets": ["broker-a-1"], "from": [15, 15.1], "rto": unharmed},
+    ]
+    run = replace(SURVIVED, rto_s=(1.3, 1.4), outages=(before,), outages_without_fault=(before,))
+    outcome = examine_evidence(run, {"records": [], "faults": faults}, ())
+    event = build_row(next(one for one in EVENTS if one.name == "isolate-leader"), Claims(), outcome, "", None)
+    assert (event.producers_down_s, event.needs_promotion, service_stop(event)) == ((0.0, 0.17), True, None)
+    shown = render_text(assessment(candidate(event)), 200, verbose=False)
+    assert "isolate-leader: apart from the event, sends were down for 1.3–1.4 s" in shown

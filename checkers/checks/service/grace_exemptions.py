@@ -1,8 +1,9 @@
-"""States as excuses of C15 the times in which a group acknowledged nothing, and did not have to."""
+"""States as exemptions of progress-with-quorum the times in which a group acknowledged nothing, and did not have to."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from checkers.facts.availability.timeline import Timeline
 from checkers.facts.facts import Facts
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.service.serving_conditions import Span
@@ -14,19 +15,20 @@ _SETTINGS_EVENT_INDEX: Final = 0
 """The index of the event with the settings of a run."""
 
 
-def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[Span], window: int) -> Iterator[Excuse]:
-    """Yield an excuse for each span without an acknowledgement (silence) that only a grace period makes acceptable.
+def grace_exemptions(facts: Facts, sends: Timeline, owed: Sequence[Obligation], window: int) -> Iterator[Excuse]:
+    """Yield an exemption for each gap between a group's acknowledgements that only a grace period makes acceptable.
 
-    `owed` has the spans in which a broker group had to serve; each follows a grace period. `window` is the longest
-    allowed silence in ns. With 5 s allowed, a silence of 8 s is excused if at most 5 s lie after the grace period.
+    `owed` has the spans in which the group had to serve; each follows a grace period. `window` is the longest allowed
+    gap in ns. With 5 s allowed, a gap of 8 s is exempt if at most 5 s lie after the grace period.
     """
+    silences = sends.gaps((facts.span.load_begin, facts.span.load_end), window)
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     for must_serve in owed:
         grace_begin = must_serve.begin - grace_ns
         for silence in clip_spans(silences, grace_begin, must_serve.end):
             is_too_long = facts.idle.non_idle_ns(*silence) > window  # pauses of the load do not count
             if is_too_long and _length_after_ns(facts, silence, must_serve.begin) <= window:
-                yield _grace_excuse(facts, must_serve.group, silence, grace_begin)
+                yield _grace_exemption(facts, must_serve.group, silence, grace_begin)
 
 
 def _length_after_ns(facts: Facts, span: Span, time: int) -> int:
@@ -35,8 +37,8 @@ def _length_after_ns(facts: Facts, span: Span, time: int) -> int:
     return facts.idle.non_idle_ns(max(begin, time), end) if end > time else 0
 
 
-def _grace_excuse(facts: Facts, group: str, silence: Span, grace_begin: int) -> Excuse:
-    """Return the excuse for a group that acknowledged nothing during a grace period."""
+def _grace_exemption(facts: Facts, group: str, silence: Span, grace_begin: int) -> Excuse:
+    """Return the exemption for a group that acknowledged nothing during a grace period."""
     silence_s = facts.idle.non_idle_ns(*silence) / 1e9
     return Excuse(
         kind=ExcuseKind.GRACE_PERIOD,
@@ -62,8 +64,8 @@ def _last_action_at(fault: RecordedFault, until: int) -> int:
     return fault.heal_begin if fault.heal_begin <= until else fault.inject_begin
 
 
-def idle_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for the lack of acknowledgements during each step that is proven to have paused the load."""
+def idle_exemptions(facts: Facts) -> Iterator[Excuse]:
+    """Yield an exemption for the lack of acknowledgements during each step that is proven to have paused the load."""
     for step in facts.idle.steps:
         if step.is_injection_proven and facts.idle.idle_ns(step.inject_end, step.heal_begin):
             yield Excuse(
