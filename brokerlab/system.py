@@ -2,7 +2,7 @@
 
 from lab.plan.aging_table import AgingSign
 from lab.plan.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, ProgramGuide
 from lab.systems.system_files.api import (
     Client,
     Consumer,
@@ -36,6 +36,7 @@ __all__ = [
     "Declarations",
     "Delivery",
     "Deviation",
+    "Entrance",
     "Extent",
     "Habit",
     "Limit",

@@ -5,8 +5,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, TypedDict, Unpack
 
-from lab.errors import SetupError
+from lab.errors import PlanError, SetupError
 from lab.plan.plan import Plan
+from lab.plan.topology import has_effect
 from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.show import Show, Silent
@@ -15,6 +16,7 @@ from lab.stages.judging_phase import judge_recording
 from lab.stages.new_run import naming_recording, new_run
 from lab.stages.planned_run import Run, Timings
 from lab.stages.results.trusted_code import code_of_plan
+from nemesis.effects import Effect
 
 if TYPE_CHECKING:
     from checkers.results.verdict import Verdict
@@ -38,6 +40,8 @@ def run_plan(checked: CheckedPlan, out: Path, show: Show | None = None, **option
 
 def record_plan(checked: CheckedPlan, out: Path, show: Show | None = None, **options: Unpack[Options]) -> Run:
     """Go through the `stages`, and take the cluster down. Return the ended run, which is not judged yet."""
+    if has_effect(checked.plan, Effect.DISCONNECTS_DATABASE):
+        raise PlanError("disconnect takes the database of your own programs away: use this plan with lab try --reach")
     run = new_run(checked, out, show or Silent(), **options)
     with naming_recording(run.folder, (OSError, SetupError)), contextlib.closing(run):
         run.go(stages)

@@ -62,6 +62,8 @@ class Effect(StrEnum):
     """The load's topic gets a further partition, to which the lab sends nothing. Consumers may rebalance."""
     CHANGES_CONSUMERS = "changes-consumers"
     """Consumers on the target hosts leave or join their groups in order. The other clients there go on."""
+    DISCONNECTS_DATABASE = "disconnects-database"
+    """Users' programs lose their connections to servers outside the lab. Nothing happens to the cluster."""
     USER_DEFINED = "user-defined"
     """A user's own code disturbs the targets, which may work badly or exit. That excuses no loss."""
 

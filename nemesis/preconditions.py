@@ -51,7 +51,7 @@ def _is_target_chosen_later_or_unneeded(spec: FaultSpec, fault: Fault) -> bool:
     return (
         isinstance(fault, AtMoment)  # kill:leader,when=catching-up
         or has_moment_target(spec.asked)  # kill:elected
-        or spec.effects.has(Effect.STOPS_LOAD)  # idle
+        or spec.effects.has(Effect.STOPS_LOAD, Effect.DISCONNECTS_DATABASE)
     )
 
 

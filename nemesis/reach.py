@@ -24,6 +24,7 @@ EFFECTS_WITHOUT_TARGET_NODE: Final = (
     Effect.STOPS_LOAD,
     Effect.ALTERS_TOPIC,
     Effect.CHANGES_CONSUMERS,
+    Effect.DISCONNECTS_DATABASE,
 )
 """The effects of the faults that name no node."""
 _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}

@@ -41,6 +41,7 @@ MODULES: Final[Mapping[str, str]] = {
     "alter": "nemesis.topology.alter",
     "deploy": "nemesis.clients.deploy",
     "idle": "nemesis.clients.idle",
+    "disconnect": "nemesis.clients.disconnect",
     "command": "nemesis.command_step",
 }
 """The module that declares each kind, in the order of `lab faults`."""

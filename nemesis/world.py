@@ -26,6 +26,7 @@ from nemesis.levers.disk_levers import DiskProbe as DiskProbe
 from nemesis.levers.disk_levers import Disks as Disks
 from nemesis.levers.disk_levers import FailingDisks as FailingDisks
 from nemesis.levers.disk_levers import Tail as Tail
+from nemesis.levers.network_levers import DatabasePorts
 from nemesis.levers.network_levers import HeldConnections as HeldConnections
 from nemesis.levers.network_levers import Links as Links
 from nemesis.levers.network_levers import Matrix as Matrix
@@ -407,5 +408,6 @@ class World:
     topic_watch: TopicWatch | None = None  # None: the load is not the lab's own
     clients_stay_connected: bool = False  # a partition cuts clients off only if it says so
     consumers: Consumers | None = None  # None: the load is not the lab's own
+    database: DatabasePorts | None = None  # None: no program of a user can run
     user_faults: UserFaults | None = None  # None: no plan with faults of the user's own is running
     stalled_s: Callable[[], float] = field(default=lambda: 0.0)  # for how long the machine has stalled so far

@@ -31,6 +31,7 @@ from checkers.results.reasons import Reason, ReasonKind, Sentence, SentenceKind
 from checkers.results.risk import NOTHING_AT_RISK
 from checkers.results.verdict import Record, Validity
 from checkers.text.formatting import at, joined, many
+lazy from checkers.programs.observations import EVENTS, Obstacle
 
 _COVERED: Final[Mapping[str, tuple[str, ...]]] = {
     CheckCode.HISTORY_SOUND: ("insufficient-activity",),
@@ -107,6 +108,8 @@ def _advised_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[Advise
 def _cut_short(facts: Facts, records: Sequence[Record]) -> Iterator[Advised | str]:
     if facts.span.interrupted:
         yield "The run was interrupted. Repeat it, and let it finish."
+    elif not facts.span.drained and facts.history.lab(EVENTS[Obstacle]):
+        pass  # that event says why the trial of programs has ended, and a repetition would not help
     elif not facts.span.drained:
         yield "The recording ends before the cluster was read back. Repeat the run, and let it finish."
     elif facts.history.lab(SHORTAGE):

@@ -135,6 +135,9 @@ FEATURES: Final = (
     Feature(name="program-stops", events=("program-consumer-stop", "program-last-crash")),
     # Consumers that share a database may cover for each other.
     Feature(name="program-databases", events=("program-start",), when=lambda start: bool(value_at(start, "database"))),
+    # A key in a dead-letter queue need not be handled, and an outage of the programs' database excuses nothing.
+    Feature(name="program-dead-letters", events=("program-dead-letters",)),
+    Feature(name="database-outages", events=(FAULT,), when=has_effect("disconnects-database")),
     # The plan's bounds on consumers apply to the user's programs.
     Feature(name="program-bounds", events=("meta",), when=_has_bound_on_programs),
     # A command needs no target and no healing. It may remove messages, and shut a node down.

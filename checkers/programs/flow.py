@@ -3,10 +3,9 @@
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import takewhile
 
 from checkers.history.gaps import longest_gap_s
-from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
+from checkers.programs.faults import FaultTimes, fault_end_ns
 from checkers.programs.groups import (
     consumers_by_groups,
     division_note,
@@ -24,8 +23,10 @@ from checkers.programs.handling import (
     shared_keys_text,
     unhandled_keys,
 )
-from checkers.programs.keys import keys_text, printing_times_by_key, single_keys
-from checkers.programs.observations import ConsumerStop, Flow, Groups, JudgedStops, Moment, TopicReading
+from checkers.programs.keys import keys_text, single_keys
+from checkers.programs.lost_keys import loss_notes
+from checkers.programs.observations import ConsumerStop, DeadLetters, Flow, Groups, JudgedStops, Moment, TopicReading
+from checkers.programs.outages import dead_letter_findings, outage_notes
 from checkers.programs.output import Consumer, RecordedProgram
 from checkers.programs.recording import Recording
 from checkers.programs.result import (
@@ -35,7 +36,6 @@ from checkers.programs.result import (
     STANDBY_CONSUMER,
     STILL_PENDING,
     UNPROVEN,
-    WEAK_ACKNOWLEDGEMENT,
     FlowFigures,
     KeyMark,
     ProgramFinding,
@@ -48,7 +48,6 @@ from checkers.programs.stored_keys import StoredKeys
 from checkers.programs.unhandled import UnhandledKeys
 from checkers.results.risk import NOTHING_AT_RISK, FaultRisk, RiskGap
 from checkers.results.verdict import Severity
-from checkers.text.formatting import many
 
 
 class FlowJudgement:
@@ -104,8 +103,14 @@ class FlowJudgement:
         self.findings += shared_database_findings(self._consumers, self._memberships, compete=reading.removes)
         members = list(by_groups.values()) or [self._consumers]
         self._copies = self._duplicates(members)
-        self.findings += [*self._loss_notes(), *self._copies.findings]
+        self.findings += [*loss_notes(recording, self._producer, self._keys, self._lost), *self._copies.findings]
         first_ns = self._producer.acknowledged.first_ns
+        dead = [key for key in self._keys if key in recording.dead_letters]
+        lacking = {key for group in members for key in unhandled_keys(dead, group)}
+        self._dead_letters = [key for key in dead if key in lacking]
+        self._settled_count = len(self._to_handle) + len(dead)
+        self.findings += dead_letter_findings(recording.all(DeadLetters), self._dead_letters, members)
+        self.findings += outage_notes(self._faults, first_ns, self._consumers)
         unsettled = sorted(key for key in self._producer.printed_again if recording.is_after_last_crash(first_ns[key]))
         self.findings += _reused_keys_doubts(
             self._producer, reading, self._consumers, unsettled, is_one_program=len(flow.producers) == 1
@@ -129,7 +134,8 @@ class FlowJudgement:
             topic=self._flow.topic,
             acknowledged=len(self._keys),
             unchecked=len(all_keys) - len(self._keys),
-            only_stored=len(self._keys) - len(self._to_handle) if self._consumers else 0,
+            only_stored=len(self._keys) - self._settled_count if self._consumers else 0,
+            dead_letters=len(self._dead_letters),
             has_consumers=bool(self._consumers),
             lost=tuple([key for key in self._keys if key in self._lost] or sorted(self._lost)),
             never_handled=self._in_order(key for one in self._by_share for key in one.never_handled),
@@ -176,35 +182,6 @@ class FlowJudgement:
             findings += unrepeated_findings(self._stops, self._copies.stored_twice)
         findings += (doubt(text, NOTHING_AT_RISK) for judged in self._judged_stops for text in judged.doubts)
         return findings
-
-    def _loss_notes(self) -> list[ProgramFinding]:
-        """Return notes about lost keys whose times point to the producer: its last ones, if no fault came after them,
-        and those from a fault in which no broker could acknowledge anything."""
-        name = self._producer.name
-        times_ns = printing_times_by_key(self._producer.acknowledged.first_ns)
-        last = self._lost_last_keys(times_ns)
-        outages = [fault for fault in self._faults if not self._recording.is_required(fault.at_ns)]
-        others = self._lost.difference(last)
-        texts = []
-        if last:
-            texts.append(
-                f"The topic lacks the last {many(len(last), 'key')} of {name}, and no fault came after the newest. "
-                "If it sends from a buffer, flush that before it exits, also on SIGTERM."
-            )
-        if count := sum(any(one.at_ns < times_ns.get(key, 0) < fault_end_ns(one) for one in outages) for key in others):
-            texts.append(
-                f"{name} reported {count} of the lost keys while no broker could acknowledge them. Wait for the result "
-                "of each send, and check its status and its errors; or keep unsent messages where a crash spares them."
-            )
-        return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text) for text in texts]
-
-    def _lost_last_keys(self, times_ns: Mapping[str, int]) -> list[str]:
-        """Return the lost keys at the end of the producer's output, if no fault came after the newest. A key from after
-        the required faults must be stored, since the producer may otherwise have stayed with a former leader."""
-        last = list(takewhile(self._lost.__contains__, reversed(list(self._keys))))
-        stored_ns = max((times_ns.get(key, 0) for key in self._keys if key not in self._lost), default=0)
-        has_recovered = stored_ns > last_end_ns(self._recording.required_faults)
-        return last if last and has_recovered and times_ns.get(last[0], 0) > last_end_ns(self._faults) else []
 
     def _in_order(self, keys: Iterable[str]) -> tuple[str, ...]:
         """Return each of these keys once, in the order of their acknowledgement."""

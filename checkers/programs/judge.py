@@ -1,5 +1,6 @@
 """Judges users' programs by a recording: did they go on after the faults, and what became of their keys?"""
 
+import math
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -22,12 +23,14 @@ from checkers.programs.observations import (
     Obstacle,
     Omission,
     Pending,
+    Start,
     Stop,
     TopicReading,
     UnprovenStore,
     Untried,
     Wait,
 )
+from checkers.programs.outages import is_outage
 from checkers.programs.output import Consumer
 from checkers.programs.pending import pending_finding, pending_keys
 from checkers.programs.recording import Recording
@@ -239,9 +242,12 @@ def _remarks(recording: Recording) -> Iterator[ProgramFinding]:
             yield ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
     for untried in (one for one in recording.all(Untried) if one.omission is not Omission.WORKING_CONSUMER):
         yield ProgramFinding(NOT_TRIED, Severity.NOTE, f"{untried.text}\n{untried.command}".rstrip())
-    restarted = (name for flow in recording.all(Flow) if flow.restarts for name in (*flow.producers, *flow.consumers))
-    for program in recording.programs(dict.fromkeys(restarted)):
-        if exits := sum(end.is_own for end in program.exits):
+    restarts = {name: flow.restarts for flow in recording.all(Flow) for name in (*flow.producers, *flow.consumers)}
+    outage_ns = min((fault.asked_ns for fault in recording.faults if is_outage(fault)), default=math.inf)
+    for program in recording.programs(restarts):
+        last_start_ns = max((start.t_ns for start in recording.all(Start) if start.program == program.name), default=0)
+        own_ns = [end.t_ns for end in program.exits if end.is_own]
+        if exits := sum(restarts[program.name] or outage_ns < t_ns < last_start_ns for t_ns in own_ns):
             text = f"{program.name} exited {many(exits, 'time')}, and was started again."
             yield ProgramFinding(RESTARTED, Severity.NOTE, text)
 

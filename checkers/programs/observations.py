@@ -228,6 +228,14 @@ class MissingKeys(Observation, frozen=True, kw_only=True):
     checked: int
 
 
+class DeadLetters(Observation, frozen=True, kw_only=True):
+    """A dead-letter ``queue`` has these keys of a topic, which no consumer had handled by then."""
+
+    topic: str
+    queue: str
+    keys: tuple[str, ...]
+
+
 class PendingSpan(msgspec.Struct, frozen=True):
     """Consecutive positions of a partition. ``end`` is one more than the last, or None for all later ones."""
 
@@ -346,6 +354,7 @@ EVENTS: Final[dict[type[Observation], str]] = {
     LastKey: "program-last-key",
     TopicReading: "program-reading",
     MissingKeys: "program-missing-keys",
+    DeadLetters: "program-dead-letters",
     Pending: "program-pending",
     ConsumerStop: "program-consumer-stop",
     KillAtWork: "program-kill",

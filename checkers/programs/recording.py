@@ -10,6 +10,7 @@ from checkers.programs.faults import FaultTimes
 from checkers.programs.keys import printing_times_by_key
 from checkers.programs.observations import (
     EVENTS,
+    DeadLetters,
     FaultSeen,
     FaultsEnd,
     FurtherFaults,
@@ -39,6 +40,7 @@ class Recording:
         self._further_ns = min((seen.t_ns for seen in self.all(FurtherFaults)), default=math.inf)
         self._continued_ns = self._continuation_ns()
         self.last_crash_ns = min((seen.t_ns for seen in self.all(LastCrash)), default=None)
+        self.dead_letters = {key for seen in self.all(DeadLetters) for key in seen.keys}
         self.required_faults = [fault for fault in self.faults if self.is_required(fault.at_ns)]
         """Those after which the consumers must go on."""
 
@@ -96,7 +98,8 @@ class Recording:
 
     def keys_to_handle(self, keys: Iterable[str], producer: RecordedProgram) -> list[str]:
         """Return those of a producer's keys that it has not printed first during the further faults. A test that goes
-        on after those has had no consumer during them, so it gets all keys."""
+        on after those has had no consumer during them, so it gets all keys. Dead letters are left out."""
+        keys = [key for key in keys if key not in self.dead_letters]
         if self._continued_ns < math.inf:
             return list(keys)
         times_ns = printing_times_by_key(producer.acknowledged.first_ns)

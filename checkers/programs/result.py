@@ -13,6 +13,7 @@ lazy from checkers.programs.dropped_keys import Drop
 LOST: Final = "lost"
 NEVER_HANDLED: Final = "never-handled"
 STILL_PENDING: Final = "still-pending"
+DEAD_LETTERS: Final = "dead-letters"
 STANDSTILL: Final = "standstill"
 IDLE_CONSUMER: Final = "idle-consumer"
 STANDBY_CONSUMER: Final = "standby-consumer"
@@ -66,6 +67,7 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
     acknowledged: int | None = None
     unchecked: int = 0  # further keys, which a producer that also consumes has printed after the end
     only_stored: int = 0  # of the acknowledged keys, those that need not be handled; see `FurtherFaults`
+    dead_letters: int = 0  # of the others, those that are unhandled and in a dead-letter queue
     has_consumers: bool = False
     lost: tuple[str, ...] = ()
     never_handled: tuple[str, ...] = ()  # and the brokers will not deliver them again; without the next
@@ -88,6 +90,8 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
         if self.only_stored:
             handled = (self.acknowledged or 0) - self.only_stored
             state = f"are in {self.topic}, and the {handled:,} from before the last faults were handled"
+        if self.dead_letters:
+            state += f", apart from {self.dead_letters:,} in a dead-letter queue"
         later = f"; {self.unchecked:,} more came after the end, and were not checked" if self.unchecked else ""
         return f"all {self.acknowledged:,} acknowledged keys {state}{later}"
 

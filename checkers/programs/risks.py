@@ -7,6 +7,7 @@ from typing import Final
 
 from checkers.programs.faults import FaultTimes
 from checkers.programs.keys import split_batch
+from checkers.programs.outages import is_outage
 from checkers.programs.result import ProgramFinding
 from checkers.programs.standstill import PACE_NS, READ_DELAY_NS
 from checkers.results.risk import NOTHING_AT_RISK, UNDER_WAY_NS, FaultRisk, RiskGap, lacks_risk, risk_sentences
@@ -66,6 +67,8 @@ def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Program
 
 
 def _gap(fault: FaultTimes, waits: Sequence[KeyWait], consumers: Sequence[str], removes: bool) -> RiskGap | None:
+    if is_outage(fault):  # `outage_notes` tells
+        return None
     if fault.programs:
         kills_consumer = fault.spec.startswith("kill") and not set(fault.programs).isdisjoint(consumers)
         is_idle = kills_consumer and not has_waiting(waits, fault.at_ns, fault.asked_ns or fault.at_ns)

@@ -18,6 +18,7 @@ from checkers.programs.handling import (
 )
 from checkers.programs.keys import printing_times_by_key
 from checkers.programs.observations import Habits, Pending, TopicReading
+from checkers.programs.outages import OUTAGE_ADVICE, keys_in_outages, outage_text
 from checkers.programs.output import RecordedProgram
 from checkers.programs.pending import abandoned_keys, partly_pending_text, pending_finding, pending_keys
 from checkers.programs.recording import Recording
@@ -53,6 +54,7 @@ class UnhandledKeys:
         self._judged = judged
         self._idle = [consumer for consumer in idle if consumer in share.consumers]
         self._times_ns = share.printing_times(printing_times_by_key(producer.acknowledged.first_ns))
+        self._given_up: list[str] = []
         self.skipped: list[str] = []
         self.never_handled: list[str] = []
         self.pending: list[str] = []
@@ -88,17 +90,19 @@ class UnhandledKeys:
             findings.append(replace(self._add_explanation(start, self.skipped, order), is_about_start=True))
         # With a later key in front, the advice does not blame the consumers' start again.
         order = [*later_keys[:1], *early, *later_keys[1:]]
-        if later and later[-1] == order[-1] and self._were_skipped(later, answer, pending):
+        given_up = self._given_up = self._given_up_in_outage(later, answer, pending)
+        if later and later[-1] == order[-1] and (given_up or self._were_skipped(later, answer, pending)):
             unhandled = set(missing)
             newest_handled = [key for key in order if key not in unhandled][-1:]
             order = [*(key for key in order if key not in newest_handled), *newest_handled]
-        if later and (stall := self._stall_finding(later, order)):
+        if later and not given_up and (stall := self._stall_finding(later, order)):
             findings.append(self._add_explanation(stall, later, order))
             pending.difference_update(later)
         elif skipped := [key for key in later if key not in pending]:
             self.never_handled = skipped
             finding = unhandled_finding(skipped, order, self._consumers, self._faults)
             self.drops = drops_of(self._recording, self._consumers, skipped, self._times_ns)
+            self.drops = [drop for drop in self.drops if drop.fault or not given_up or drop.kind == "exit"]
             finding = replace(finding, text="\n".join([finding.text, *map(drop_text, self.drops)]))
             if caveat := partly_pending_text(skipped, answer, self._stored, others):
                 finding = replace(finding, text=f"{finding.text}\n{caveat}")
@@ -107,6 +111,16 @@ class UnhandledKeys:
         if self.pending and answer is not None:
             findings.append(pending_finding(self.pending, len(keys), answer))
         return findings
+
+    def _given_up_in_outage(
+        self, missing: Sequence[str], answer: Pending | None, pending: Collection[str]
+    ) -> list[str]:
+        """Return the keys that have met an outage of the database, and that the brokers will not deliver again. A
+        consumer that never connects again handles no later key, and has lost these all the same."""
+        if answer is None or not answer.groups:
+            return []
+        met = set(keys_in_outages(self._faults, self._times_ns, self._consumers))
+        return [key for key in missing if key in met and key not in pending]
 
     def _were_skipped(self, missing: Sequence[str], answer: Pending | None, pending: Collection[str]) -> bool:
         """Return whether these keys are skipped although the newest of all is among them: the consumers have gone past
@@ -167,7 +181,10 @@ class UnhandledKeys:
                 "them or a consumer has taken them."
             )
             lines += self._last_habits("").seen.get("sends", ())
-        if self._were_skipped_again(missing):
+        unexplained = set(missing).difference(*(drop.keys for drop in self.drops))
+        if given_up := [key for key in self._given_up if key in unexplained]:
+            lines += [outage_text(given_up), OUTAGE_ADVICE]
+        elif self._were_skipped_again(missing):
             lines.append(
                 "The consumer may mark a message as done before its work is complete, and skip it when it comes "
                 "again: store both in one transaction. If that write is no part of its work, use --handled-query."

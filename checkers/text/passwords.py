@@ -55,7 +55,14 @@ _ENV_OPTION: Final = "--env"
 """Its values are secret whatever the name of the variable is."""
 _OPTION_NAME: Final = re.compile(r"[\w.-]+")
 _SHELL_KEYS: Final = ("command", "monitor", "monitor.command")
-_SHELL_OPTIONS: Final = ("--monitor", "--producer", "--consumer", "--acknowledged-query", "--handled-query")
+_SHELL_OPTIONS: Final = (
+    "--monitor",
+    "--producer",
+    "--consumer",
+    "--request",
+    "--acknowledged-query",
+    "--handled-query",
+)
 _COMMAND_LINE: Final = re.compile(r"""(?<![\w-])(?P<key>run|command)["'”]?\s*[=:：＝]\s*""")
 _VARIABLE: Final = re.compile(r"\$\{\w+\}|\$[A-Z_]+")
 _PROGRAM: Final = re.compile(r"[\w./~+,${} -]+")

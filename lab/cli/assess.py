@@ -10,7 +10,7 @@ lazy import msgspec
 
 from lab.cli.console import end, enter_namespace, out_option, parse_time
 from lab.cli.options.preparation import downloads_allowed, prepared_by
-from lab.cli.options.program_options import restart_option, seconds_of
+from lab.cli.options.program_options import alias_option, reach_option, request_option, restart_option, seconds_of
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.hosts.kernel.netns import is_machine_root
 from lab.hosts.privileges.sudo_user import lab_command
@@ -67,7 +67,10 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
 def _application(asked: Mapping[str, Any]) -> Application | None:
     """Return the programs that the command names. Raises PlanError."""
     resume_s = None if asked["resume_within"] is None else seconds_of(asked["resume_within"], "--resume-within")
-    options = {name: asked[name] for name in ("acknowledged", "handled", "topic", "key", "restart")}
+    options = {
+        name: asked[name]
+        for name in ("acknowledged", "handled", "topic", "key", "restart", "request", "reach", "aliases")
+    }
     return parse_application(asked["producer"], asked["consumers"], resume_s=resume_s, **options)
 
 
@@ -113,6 +116,9 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 @click.option("--workload", metavar="NAME", help="Another load than plain messages, such as timers or transactions.")
 @click.option("--producer", metavar="COMMAND", help="Also take this program of yours through five of the events.")
 @click.option("--consumer", "consumers", multiple=True, metavar="COMMAND", help="And this consumer; repeatable.")
+@request_option
+@reach_option
+@alias_option
 @click.option("--acknowledged", metavar="PATTERN", help="Matches the key of an acknowledged message in its output.")
 @click.option("--handled", metavar="PATTERN", help="Matches the key of a handled message in the consumers' output.")
 @click.option("--key", metavar="PATTERN", help="Matches the key in a message's body, if the message has no key.")

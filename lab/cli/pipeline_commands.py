@@ -14,7 +14,7 @@ from lab.cli.options.consent import ask_for_consent, yes_option
 from lab.cli.options.machine_refusal import offers_simulation
 from lab.cli.options.output_options import CI_SUMMARY, JUNIT, RUN_REPORT, SMALLEST_PLAN, OutputFile, WritingCommand
 from lab.cli.options.preparation import downloads_allowed, prepared_by
-from lab.cli.options.program_options import restart_option, seconds_of
+from lab.cli.options.program_options import alias_option, reach_option, request_option, restart_option, seconds_of
 from lab.cli.options.run_options import simulated_option, times_option
 from lab.errors import VERDICT_EXIT, ExitCode
 from lab.interrupts import sigterm_as_interrupt
@@ -22,6 +22,7 @@ from lab.plan.system_names import names_text
 from nodes.output_files import Output, refuse_overwriting
 lazy from lab.apps.background import trial as trials
 lazy from lab.apps.background.trial import Application, checked_trial, refuse_mistakes
+lazy from lab.apps.programs.addresses import parse_addresses
 lazy from lab.apps.programs.database import command_query
 lazy from lab.apps.programs.program_command import words_of
 lazy from lab.apps.programs.program_variables import parse_variables
@@ -62,6 +63,7 @@ class _WithFolder(click.Command):
 
 @click.command("try", cls=_WithFolder, context_settings={"allow_interspersed_args": False})
 @click.argument("command", nargs=-1, required=True, type=click.UNPROCESSED)
+@request_option
 @click.option("--acknowledged", metavar="PATTERN", help="Matches the key of an acknowledged message in its output.")
 @click.option(
     "--acknowledged-query",
@@ -111,6 +113,8 @@ class _WithFolder(click.Command):
     help="A variable for the programs and queries; may be repeated. ${BROKERS} and the cluster's other variables are "
     "replaced in the value, which is never shown.",
 )
+@reach_option
+@alias_option
 @click.option("--no-create-topic", is_flag=True, help="Leave it to the programs to create the topic.")
 @click.option(
     "--resume-within",
@@ -142,6 +146,9 @@ class _WithFolder(click.Command):
 @out_option
 def try_(
     command: tuple[str, ...],
+    request: str | None,
+    reach: tuple[int, ...],
+    aliases: tuple[str, ...],
     acknowledged: str | None,
     acknowledged_query: str | None,
     failed: str | None,
@@ -172,6 +179,8 @@ def try_(
 
     lab try --topic orders --acknowledged 'placed (\\S+)' -- ./order-service
 
+    For a service, add --request 'curl -fsS localhost:8000/orders -d id={key}', and --reach 5432 for its database.
+
     A folder as the first argument builds the cluster from your files.
 
     With --consumer ./billing --handled 'billed (\\S+)', each of them must also be handled. By default the leader fails
@@ -184,8 +193,9 @@ def try_(
         raise click.UsageError(
             "--handled PATTERN is needed, or --handled-query COMMAND: it finds the keys that a consumer has handled"
         )
-    if acknowledged is None and acknowledged_query is None:
-        raise click.MissingParameter(param_hint="'--acknowledged' or '--acknowledged-query'", param_type="option")
+    if acknowledged is None and acknowledged_query is None and request is None:
+        hint = "'--acknowledged' or '--acknowledged-query', or '--request' for a service"
+        raise click.MissingParameter(param_hint=hint, param_type="option")
     resume_s = None if resume_within is None else seconds_of(resume_within, "--resume-within")
     commands = [words_of(consumer, "--consumer") for consumer in consumers]
     env = parse_variables(assignments)
@@ -207,6 +217,8 @@ def try_(
         [command_query(query, "--handled-query", env) for query in handled_queries],
         env,
         judges_interruption=True,
+        request=None if request is None else words_of(request, "--request"),
+        addresses=parse_addresses(reach, aliases),
     )
     refuse_mistakes(application)
     options = RunOptions(
@@ -217,7 +229,8 @@ def try_(
     show = progress_display()
     if failed is None:
         show.line("failed sends are not counted without --failed PATTERN")
-    untried = partial(untried_with_commands, scope, options_of(click.get_current_context()), command)
+    unmasked: dict[str, str] = {}
+    untried = partial(untried_with_commands, scope, options_of(click.get_current_context()), command, unmasked)
     with sigterm_as_interrupt():
         trial = trials.try_program(checked, application, out, show, written, untried=untried)
         if trial.verdict == "valid" and scope.status_plan is not None:
@@ -226,7 +239,7 @@ def try_(
         write_index(out)
         for line in trial.last_output:
             show.line(visible(line))
-        end(VERDICT_EXIT[trial.verdict], trial_text(trial, Screen.of_stdout()))
+        end(VERDICT_EXIT[trial.verdict], trial_text(trial, Screen.of_stdout(), unmasked))
 
 
 def _check_plans(plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], **asked: Any) -> None:

@@ -4,8 +4,6 @@ That takes a leader which answers without its followers and then fails over. The
 failed sends and duplicates of that fault would break --once and --max-failed. So it gets a cluster of its own.
 """
 
-import contextlib
-from collections import Counter
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,10 +13,8 @@ from checkers.programs.result import NOT_TRIED, ProgramFinding
 from checkers.results.verdict import Severity
 from lab.apps.background.trial import checked_trial, try_program
 from lab.apps.program_faults.fault_names import LONE_LEADER
-from lab.apps.programs.database import Query, keys_of
 from lab.apps.programs.trial_result import Application, TrialResult
 from lab.apps.programs.untried import StatusPlan
-from lab.errors import UnprovenError
 from lab.recording.rundir import RunDir
 from lab.show import Show
 
@@ -39,8 +35,7 @@ def with_status_trial(
 
 
 def producer_alone(application: Application) -> Application:
-    """Return the application without its consumers, its bounds, and the rows that its database has by now."""
-    query = application.acknowledged_query
+    """Return the application without its consumers and its bounds."""
     return replace(
         application,
         consumers=(),
@@ -49,7 +44,6 @@ def producer_alone(application: Application) -> Application:
         handled_queries=(),
         once=(),
         max_failed=None,
-        acknowledged_query=query and _of_new_rows(query),
     )
 
 
@@ -72,10 +66,3 @@ def _has_run_out_of_work(recording: Recording) -> bool:
     """Return whether the producer has not begun to send, or has ended by itself and with 0."""
     done = recording.programs(end.producer for end in recording.all(FaultsEnd) if end.producer)
     return not recording.faults or any(all(end.code == 0 for end in producer.exits) for producer in done)
-
-
-def _of_new_rows(query: Query) -> Query:
-    old = Counter[str]()
-    with contextlib.suppress(UnprovenError):  # the trial reports a query that keeps failing
-        old = keys_of(query)
-    return lambda: list((keys_of(query) - old).elements())

@@ -1,5 +1,6 @@
 """Writes the commands with which `lab try` tries what one of its runs has not."""
 
+import shlex
 import time
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
@@ -35,15 +36,23 @@ def options_of(context: click.Context) -> Options:
 
 
 def untried_with_commands(
-    scope: TrialScope, options: Options, program: Sequence[str], recording: Recording, flow: Flow, guide: ProgramGuide
+    scope: TrialScope,
+    options: Options,
+    program: Sequence[str],
+    unmasked: dict[str, str],
+    recording: Recording,
+    flow: Flow,
+    guide: ProgramGuide,
 ) -> Iterator[Untried]:
-    """Yield what a finished trial with these options has not tried, each with the command that would."""
+    """Yield what a finished trial with these options has not tried, each with the command that would. That is stored,
+    and so has no secrets; ``unmasked`` gets the whole command for it."""
     for omission, clause in omissions(scope, recording, flow, guide):
-        command = command_for(omission, options, program, scope.claims)
+        words = command_for(omission, options, program, scope.claims)
+        unmasked[command := masked_command(words)] = shlex.join(words)
         yield untried_event(time.monotonic_ns(), omission, clause, command)
 
 
-def command_for(omission: Omission, options: Options, program: Sequence[str], claims: Claims) -> str:
+def command_for(omission: Omission, options: Options, program: Sequence[str], claims: Claims) -> list[str]:
     """Return the command that tries what a run with these options has left out; empty if there is none."""
     given = {option.removesuffix("-query") for option, _ in options}
     removed: Collection[str] = (*OF_FAULTS, *OF_BOUNDS)  # any crash may cause duplicates and failed sends
@@ -65,9 +74,9 @@ def command_for(omission: Omission, options: Options, program: Sequence[str], cl
     elif omission in (Omission.WEAK_ANSWERS, Omission.FAULTS_OF_BROKERS):
         added = (("--event", DEFAULT),) if "--plan" in given else ()
     else:
-        return ""
+        return []
     kept = [(option, value) for option, value in options if option not in removed]
-    return masked_command(lab_command("try", *_words([*kept, *added]), "--", *program))
+    return lab_command("try", *_words([*kept, *added]), "--", *program)
 
 
 def _words(options: Options) -> Iterator[str]:

@@ -173,6 +173,7 @@ def _with_default_faults(
             len(application.consumers) or int(application.reports_handled),
             once=bool(application.once),
             obstruction=obstruction,
+            has_database=bool(application.addresses.reached),
         )
         if any(step["id"] in FURTHER_FAILOVER for step in steps):
             break

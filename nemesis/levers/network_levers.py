@@ -192,3 +192,22 @@ class PortFilter(Protocol):
     async def is_answered(self, source: str, destination: str, port: int) -> bool:
         """Whether an attempt to connect is accepted or refused, and not left without an answer."""
         ...
+
+
+class DatabasePorts(Protocol):
+    """The ports of this machine that users' programs reach through the lab. Its methods raise LeverError."""
+
+    ports: tuple[int, ...]
+    hosts: tuple[str, ...]  # on which the ports are offered
+
+    async def cut(self, fault_id: str) -> int:
+        """Reset the connections, refuse new ones, and return how many were open."""
+        ...
+
+    async def restore(self, fault_id: str) -> bool:
+        """End this fault's cut, and return whether no other stays."""
+        ...
+
+    def listening(self) -> list[bool]:
+        """Return for each host and port whether the kernel accepts connections there."""
+        ...

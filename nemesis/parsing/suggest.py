@@ -21,7 +21,7 @@ SYNONYMS: Final[Synonyms] = {
     ),
     **dict.fromkeys(("rolling-restart", "rollout", "upgrade", "downgrade", "rollback"), ("roll",)),
     **dict.fromkeys(("stop", "freeze", "hang", "suspend", "stall", "sleep", "sigstop", "gc"), ("pause",)),
-    **dict.fromkeys(("cut", "split", "netsplit", "disconnect", "isolate", "network"), ("partition",)),
+    **dict.fromkeys(("cut", "split", "netsplit", "isolate", "network"), ("partition",)),
     **dict.fromkeys(("silence", "drop", "firewall"), ("blackhole",)),
     **dict.fromkeys(("slow", "latency", "lag", "netem", "lossy", "flaky", "throttle", "bandwidth"), ("line",)),
     **dict.fromkeys(("delay", "jitter", "loss", "duplicate", "reorder", "rate"), ("line",)),

@@ -38,7 +38,7 @@ USUAL_CAUSES: Final[Mapping[Prerequisite, str]] = {
 """A fault that causes the event on every system. An upgrade has none, since it needs the name of a version."""
 
 _SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK)
-_LEAVE_NODES_ALONE: Final = (Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS)
+_LEAVE_NODES_ALONE: Final = (Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS, Effect.DISCONNECTS_DATABASE)
 _CLIENTS: Final = re.compile(r"(isolate-)?(client|producer|consumer|busy-consumer)(s|-\d+)?")
 
 

@@ -16,6 +16,7 @@ from lab.hosts.networking.network import LabNetwork, LeverName
 from lab.hosts.privileges import abilities
 from lab.hosts.processes.supervisor import Supervisor
 from lab.infrastructure import NodeSpec
+from tests.live.postgres_server import running_postgres
 from tests.live.stand_in import argv
 
 NAMES = ("node-1", "node-2", "node-3", "client-1")
@@ -39,6 +40,15 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def postgres():
     if os.geteuid() != 0 or not Path("/usr/lib/postgresql/15/bin/postgres").exists():
         pytest.skip("the example needs root and Debian's postgresql-15")
+
+
+@pytest.fixture
+def database_port(monkeypatch):
+    """The port of a new PostgreSQL, which the environment names."""
+    with running_postgres() as variables:
+        for name, value in variables.items():
+            monkeypatch.setenv(name, value)
+        yield variables["PGPORT"]
 
 
 @pytest.fixture

@@ -36,15 +36,22 @@ def test_the_keys_of_both_programs_come_from_their_databases(tmp_path, skipped, 
         assert cluster.judge(resume_within=8).valid.word == word
 
 
-def test_old_rows_and_a_query_that_stops_working_prove_nothing(tmp_path):
+def test_an_old_row_with_a_new_key_proves_nothing(tmp_path):
     bills = tmp_path / "bills"
     bills.write_text("a7\n")
     with brokerlab.cluster(topics=["orders"], out=tmp_path, replicas=1, proxies=0) as cluster:
-        bill = partial(cluster.spawn, *storing(bills, "bill", "orders"), handled=partial(keys_in, bills))
-        with pytest.raises(brokerlab.PlanError, match="returns a7 before"):
-            bill()
-        bills.unlink()
-        billing = bill()
+        billing = cluster.spawn(*storing(bills, "bill", "orders", "a7"), handled=partial(keys_in, bills))
+        shop = cluster.spawn(sys.executable, SHOP, "place", "orders", "a", acknowledged=r"placed (\S+)")
+        assert shop.wait(120) == 0
+        with pytest.raises(brokerlab.UnprovenError, match=r"had keys before they were acknowledged \(a7\)"):
+            cluster.unhandled(shop.acknowledged, billing, timeout_s=0)
+
+
+def test_other_old_rows_do_no_harm_and_a_query_that_stops_working_proves_nothing(tmp_path):
+    bills = tmp_path / "bills"
+    bills.write_text("b7\n")
+    with brokerlab.cluster(topics=["orders"], out=tmp_path, replicas=1, proxies=0) as cluster:
+        billing = cluster.spawn(*storing(bills, "bill", "orders"), handled=partial(keys_in, bills))
         shop = cluster.spawn(sys.executable, SHOP, "place", "orders", "a", acknowledged=r"placed (\S+)")
         assert (shop.wait(120), cluster.unhandled(shop.acknowledged, billing)) == (0, [])
         bills.unlink()

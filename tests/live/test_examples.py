@@ -43,6 +43,18 @@ def test_billing_service(tmp_path):
     assert_one_test_passes("billing-service", tmp_path)
 
 
+@pytest.mark.parametrize(
+    ("code", "words", "options"),
+    [(1, "invalid: ", ()), pytest.param(0, "valid: all", ("--env", "SHOP_SAFE=1"), marks=pytest.mark.thorough)],
+)
+def test_http_service(database_port, tmp_path, code, words, options):
+    server_or_skip("kafka")
+    command = [sys.executable, "-m", "lab", "try", "--system", "kafka", "--topic", "orders", "--reach", database_port]
+    command += ["--request", "curl -fsS localhost:8000/orders -d id={key}", "--out", str(tmp_path), *options]
+    command += ["--consumer", f"{sys.executable} worker.py", "--handled-query", 'psql -Atc "SELECT id FROM invoices"']
+    assert_ends(code, words, *command, "--", sys.executable, "api.py", cwd=EXAMPLES / "http-service")
+
+
 @needs_containers
 def test_compose(tmp_path, monkeypatch):
     server_or_skip("rabbitmq")

@@ -35,6 +35,7 @@ UNSUPPORTED = {
     Need.BROKER_GROUPS: FIXED_MEMBERS,
     Effect.ADDS_MEMBER: FIXED_MEMBERS,
     Effect.CORRUPTS_STORE: "the model keeps its logs as objects, which have no bit that could flip",
+    Effect.DISCONNECTS_DATABASE: "these runs have no programs, and so no database",
     "tail=torn": "the model has no file whose end could be torn",
     EPHEMERAL_STEP: "no plan can write this option",
 }

@@ -2,6 +2,8 @@
 
 from dataclasses import replace
 
+from checkers.programs.result import NOT_TRIED, ProgramFinding
+from checkers.results.verdict import Severity
 from lab.apps.background.trial import Application, checked_trial
 from lab.cli.screens import trial_screen
 from lab.cli.screens.output_device import Screen
@@ -51,3 +53,10 @@ def test_a_loss_names_its_keys(tmp_path):
 def test_a_finding_about_the_programs_is_shown_in_full(tmp_path):
     trial, text = tried(tmp_path, GIVES_UP)
     assert (text.startswith("unknown: "), trial.findings[0].text in text) == (True, True)
+
+
+def test_only_a_terminal_gets_the_suggested_commands_unmasked(tmp_path):
+    untried = ProgramFinding(NOT_TRIED, Severity.NOTE, "Not tried.\nlab try --env 'A=***'")
+    trial = replace(tried(tmp_path, "")[0], findings=[untried])
+    unmasked = {"lab try --env 'A=***'": "lab try --env A=hunter2"}
+    assert ["hunter2" in trial_text(trial, screen, unmasked) for screen in (Screen(), SCREEN)] == [True, False]

@@ -146,8 +146,8 @@ class _Background:
             self._infrastructure.processes.write_store(node)
         return self._infrastructure.result_of(server_answer(self._server, command))
 
-    def _program(self, folder, name, *arguments):
-        self._outputs[name] = _Program(self._infrastructure.processes, folder, name, *arguments)
+    def _program(self, folder, name, *arguments, **options):
+        self._outputs[name] = _Program(self._infrastructure.processes, folder, name, *arguments, **options)
         return self._outputs[name]
 
     async def _run_program(self, spec, stop):
@@ -163,10 +163,10 @@ class _Background:
 class _Program(Program):
     """It is given each line of its output, and reads no file."""
 
-    def __init__(self, processes, *arguments):
+    def __init__(self, processes, *arguments, **options):
         self._processes = processes
         self._has_run = False
-        super().__init__(*arguments)
+        super().__init__(*arguments, **options)
 
     def begin_process(self):
         if self._has_run:

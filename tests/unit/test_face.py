@@ -91,7 +91,8 @@ class StandIn:
     is_under_load = False
     reporter = SimpleNamespace(remarks=(Remark(RemarkKind.CAVEAT, "x was ignored"),))
 
-    def __init__(self, plan, topics, out):
+    def __init__(self, plan, topics, out, addresses):
+        self.addresses = addresses
         self.topics = topics
         self.losses = []
         self.differences = []

@@ -47,16 +47,17 @@ _CREATED_BY_USERS: Final = (
 _INTERNAL_MEMBERS: Final = {
     "Cluster": """
         losses play store_doubts new_differences habits handling_advice note explain_failure
-        refuse_unnoticed
+        refuse_unnoticed addresses
     """,
     "Program": """
         is_consumer is_producer times acknowledged_ns handled_ns handled_times last_key_seen_ns
         has_handled_since_start has_unawaited_keys unnoticed forget note_kill note_healing observations
-        acknowledged_lines may_return order_writes set_paused refresh_handled handled_texts
+        acknowledged_lines may_return order_writes set_paused refresh_handled handled_texts last_request_text
+        failure_at_start
     """,
     "Messages": """
         is_never_complete missing_and_checked last_seen last_reading counting_reading has_any last_stored
-        were_passed are_shared read_once
+        were_passed are_shared read_once other_topics keys_in_other_topics
     """,
     "Lost": "looked_at",
     "Fault": "times",

@@ -9,7 +9,7 @@ from checkers.declarations.claims import Remedy
 from lab.plan.aging_table import AgingSign
 from lab.plan.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting
 from lab.plan.settings.resolved import Resolved
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, ProgramGuide
 from lab.systems.system_files import api
 from lab.systems.system_files.optional_members import OptionalAttributes, OptionalClientMethods, OptionalMethods
 from lab.systems.system_files.shipped_classes import shipped_system
@@ -31,7 +31,8 @@ VALUES: Final = (
     api.Mode, api.Stored, api.Extent, api.Pending,
 )  # fmt: skip
 DECLARATIONS: Final = (
-    ProgramGuide, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion, Resolved, AgingSign, api.Repair,
+    ProgramGuide, Entrance, Habit, Remedy, Declarations, Setting, Scope, Deviation, ByVersion, Resolved, AgingSign,
+    api.Repair,
 )  # fmt: skip
 """The values that mainly the shipped systems need. They have a page of their own."""
 EXCEPTIONS: Final = (api.NotStored, api.NoSuchTopic, api.NeverComplete)

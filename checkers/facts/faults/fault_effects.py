@@ -33,6 +33,7 @@ class Effect(StrEnum):
     ALTERS_TOPIC = "alters-topic"
     ADDS_PARTITIONS = "adds-partitions"
     CHANGES_CONSUMERS = "changes-consumers"
+    DISCONNECTS_DATABASE = "disconnects-database"
     USER_DEFINED = "user-defined"
 
 
@@ -65,6 +66,7 @@ HARMLESS_EFFECTS: Final = (
     Effect.SHIFTS_CLOCK,
     Effect.FINALIZES_UPGRADE,
     Effect.ALTERS_TOPIC,
+    Effect.DISCONNECTS_DATABASE,
 )
 """No node is disturbed in anything that its group may depend on. That excuses no failure of the service."""
 

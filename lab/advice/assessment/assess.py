@@ -88,6 +88,9 @@ def assess(
     restart: bool = False,
     resume_within: float | None = None,
     workload: str | None = None,
+    request: str | None = None,
+    reach: int | Iterable[int] = (),
+    aliases: str | Iterable[str] = (),
 ) -> Assessment:
     """Run failure events on the clusters that `sources` describe, and return what each survives and what to change.
 
@@ -105,6 +108,9 @@ def assess(
         topic=topic,
         restart=restart,
         resume_s=resume_within,
+        request=request,
+        reach=reach,
+        aliases=aliases,
     )
     assignments = [f"{name}={value}" for name, value in (settings or {}).items()]
     read_configurations = partial(
@@ -126,7 +132,7 @@ def assess(
             fetch_servers(read_configurations(), upgrade_to)
         # read again, since a downloaded server tells which of the settings it knows
         configurations = apply_load_options(read_configurations(), rate, size, workload)
-    request = Request(
+    asked = Request(
         only=event_names(only),
         gate=Gate(downtime, event_names(accept)),
         with_advice=advice,
@@ -137,7 +143,7 @@ def assess(
         is_thorough=thorough,
         application=application,
     )
-    assessment = carry_out_assessment(configurations, request, Silent())
+    assessment = carry_out_assessment(configurations, asked, Silent())
     if assessment.is_interrupted:
         raise KeyboardInterrupt
     return assessment

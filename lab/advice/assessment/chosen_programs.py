@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 
 from lab.apps.background.trial import Application, refuse_mistakes
+from lab.apps.programs.addresses import parse_addresses
 from lab.apps.programs.program_command import words_of
 from lab.errors import PlanError
 
@@ -17,6 +18,9 @@ def parse_application(
     key: str | None,
     restart: bool,
     resume_s: float | None,
+    request: str | None = None,
+    reach: int | Iterable[int] = (),
+    aliases: str | Iterable[str] = (),
 ) -> Application | None:
     """Return the user's producer and consumer programs from the options that describe them; None if there are none.
 
@@ -24,12 +28,13 @@ def parse_application(
     """
     commands = [consumers] if isinstance(consumers, str) else list(consumers)
     if producer is None:
-        if commands or acknowledged or handled or key or restart or resume_s:
+        if commands or acknowledged or handled or key or restart or resume_s or request or reach or aliases:
             raise PlanError("--producer COMMAND is needed: the other options of programs describe it and its consumers")
         return None
-    if not acknowledged:
+    if not acknowledged and request is None:
         raise PlanError(
-            "--acknowledged PATTERN is needed: it finds the keys of the messages that the producer has sent"
+            "--acknowledged PATTERN is needed: it finds the keys of the messages that the producer has sent. "
+            "For a service, give --request COMMAND"
         )
     if not topic:
         raise PlanError("--topic NAME is needed: it is the topic, stream or queue of your programs")
@@ -45,6 +50,8 @@ def parse_application(
         handled=handled,
         resume_s=resume_s,
         restarts=restart,
+        request=None if request is None else words_of(request, "--request"),
+        addresses=parse_addresses(reach, aliases),
     )
     refuse_mistakes(application)
     return application

@@ -17,7 +17,6 @@ from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
-from checkers.programs.handling import handled_counts
 from checkers.programs.observations import ConsumerStop, MissingKeys, Moment, Observation
 from checkers.programs.standstill import RESUME_MIN_S
 from lab.apps.background.background_process import BackgroundProcess
@@ -35,21 +34,24 @@ from lab.apps.background.spawning import Launch, Spawner
 from lab.apps.background.startup import with_spare_hosts
 from lab.apps.background.system_clients import SystemConsumer, SystemProducer
 from lab.apps.control.cluster_requests import GetStatus
-from lab.apps.control.program_requests import BeginRecording
+from lab.apps.control.program_requests import BeginRecording, OfferAddresses
 from lab.apps.control.request import Request
 from lab.apps.control.topic_requests import EmptyTopics, ExamineStores, FollowTopic
 from lab.apps.program_faults.consumer_stops import hold_for_stop
 from lab.apps.program_faults.fault_play import AimedFault, FaultPlay
 from lab.apps.program_faults.program_targets import checked_action
+from lab.apps.programs.addresses import Addresses, parse_addresses
 from lab.apps.programs.application_report import ApplicationRecording
 from lab.apps.programs.database import KeySource
 from lab.apps.programs.handling import standstill_text
 from lab.apps.programs.messages import Lost, Messages
 from lab.apps.programs.program import Program, Supervision
+from lab.apps.programs.program_command import words_of
 from lab.apps.programs.progress import Progress
 from lab.apps.programs.reporter import Reporter
 from lab.apps.programs.unhandled_keys import await_keys_of_test, handling_advice
 from lab.errors import LabError, PlanError, ProgramError
+from lab.hosts.networking.machine_ports import relay_for
 from lab.plan.mistakes import Source
 from lab.plan.plan import Plan
 from lab.show import Plain
@@ -61,6 +63,7 @@ lazy from checkers.results.verdict import Verdict
 lazy from lab.apps.background.default_faults import play_default_faults
 
 RUNS: Final = Path("runs")
+NO_ADDRESSES: Final = Addresses()
 HANDLED_S: Final = 60.0
 ONLY_FOR_COMMANDS: Final = "target, exit_code and may_remove are for an operator's command: see help(cluster.spawn)"
 
@@ -72,6 +75,8 @@ def cluster(
     topics: Sequence[str] = (),
     settings: Mapping[str, Any] | None = None,
     out: str | Path = RUNS,
+    reach: int | Iterable[int] = (),
+    aliases: str | Iterable[str] = (),
     **options: Any,
 ) -> Cluster:
     """Start a cluster and return when it serves requests. Raises PlanError, SetupError.
@@ -82,16 +87,25 @@ def cluster(
     partitions or queues of each topic, and ``workload`` is as for `Cluster.load`. A ``plan`` can set all of these, too.
     Brokerlab's own nodes get one proxy for gRPC clients if the extra `grpc` is installed, unless ``proxies`` says
     otherwise.
+
+    Programs find the cluster at localhost with the vendor's default port, and at the ``aliases``, such as "kafka:9092".
+    They also reach those ports of this machine's localhost that ``reach`` names, such as a database's.
     """
+    addresses = parse_addresses(reach, aliases)
     tables_and_source = tables_of_arguments(plan, mode, topics, settings or {}, options)
-    return Cluster(check_tables(*tables_and_source, with_spare_hosts), topics, Path(out))
+    return Cluster(check_tables(*tables_and_source, with_spare_hosts), topics, Path(out), addresses)
 
 
 class Cluster:
     """A running cluster. Only programs that `spawn` has started can reach its addresses; sockets of the test itself
     cannot."""
 
-    def __init__(self, plan: Plan | CheckedPlan, topics: Sequence[str], out: Path) -> None:
+    def __init__(
+        self, plan: Plan | CheckedPlan, topics: Sequence[str], out: Path, addresses: Addresses = NO_ADDRESSES
+    ) -> None:
+        self.addresses = addresses
+        """What its programs reach beside the nodes."""
+        self._relay()  # a mistake is refused before any node starts
         self._checked = plan if isinstance(plan, CheckedPlan) else check_plan(with_spare_hosts(plan))
         self.plan = self._checked.plan
         self.topics = tuple(dict.fromkeys([*topics, *self.plan.cluster.topics, *self.plan.cluster.topic_types]))
@@ -119,7 +133,11 @@ class Cluster:
         self._own_clients = ClientsOfTest(self._process, self._ask, self._note_sent)
         self._begin_recording()
 
+    def _relay(self) -> str:
+        return relay_for(self.addresses.reached) if self.addresses.reached else ""
+
     def _begin_recording(self) -> None:
+        self._ask(OfferAddresses(self.addresses, self._relay()))
         start = self._ask(BeginRecording())
         self.began_ns = start.start_ns  # times in `story` and on the report page are counted from here
         self.recording = ApplicationRecording(start, self._ask, has_topics=bool(self.topics))
@@ -175,6 +193,7 @@ class Cluster:
         exit_code: int | None = 0,
         may_remove: str = "nothing",
         group: str | None = None,
+        request: str | Sequence[str] | None = None,
     ) -> Program:
         """Start a program on a host of the cluster. It gets the variables of `environment`: BROKERS has the brokers'
         addresses, with commas between them, and each other role has its own, such as NAMESRV_ADDR or SENTINELS.
@@ -188,17 +207,21 @@ class Cluster:
         handled as a consumer. Each may also be a function that returns all such keys from the application's database;
         the lab calls it repeatedly, in other threads of the test.
 
+        ``request`` is a command that makes a service send, such as ``curl -fsS localhost:8000/orders -d id={key}``. The
+        lab repeats it with a new ``{key}``, and exit code 0 acknowledges that key. A pattern ``acknowledged`` then
+        finds the keys in the command's output.
+
         ``topic`` tells `judge` where those messages are, if several topics may have them.
         ``group`` names the program's consumer group, where the lab cannot learn it.
 
-        The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach the cluster and the
-        programs that run there, and nothing else.
+        The program runs on ``client-1`` unless ``host`` names another of `clients`. It can reach the cluster, the
+        programs that run there, and the ports of ``cluster(reach=…)``, and nothing else.
 
         It is an operator's command if it has a ``target`` node, or if it starts under `load` without a pattern. That is
         a step of the run, for which ``host``, ``exit_code`` and ``may_remove`` mean what they do in a plan.
         Raises PlanError.
         """
-        has_pattern = acknowledged is not None or handled is not None
+        has_pattern = acknowledged is not None or handled is not None or request is not None
         launch = Launch(program, arguments, host or self.clients[0], self.environment, env or {}, cwd, supervision)
         if target is not None or (self.is_under_load and not has_pattern):
             if has_pattern:
@@ -206,7 +229,8 @@ class Cluster:
             return self._spawner.start_command(launch, target, exit_code, may_remove)
         if (exit_code, may_remove) != (0, "nothing"):
             raise PlanError(ONLY_FOR_COMMANDS)
-        started = self._spawner.start_program(launch, acknowledged, handled, topic)
+        repeated = words_of(request, "request") if isinstance(request, str) else request
+        started = self._spawner.start_program(launch, acknowledged, handled, topic, repeated)
         if group:
             self.recording.named_groups[started.name] = group
         return started
@@ -297,7 +321,9 @@ class Cluster:
         self._experiment.refuse_after_verdict()
         if self._experiment.has_load:
             raise PlanError("the default faults are for programs alone; beside load(), inject faults with fault()")
-        return play_default_faults(self, self._checked, producer, consumers, self.resume_s)
+        return play_default_faults(
+            self, self._checked, producer, consumers, self.resume_s, has_database=bool(self.addresses.reached)
+        )
 
     def play(self, faults: Sequence[AimedFault], producer: Program, consumers: Sequence[Program]) -> FaultPlay:
         """Begin to inject and heal the faults of a plan. The programs need a `Supervision`."""
@@ -320,7 +346,7 @@ class Cluster:
             self._ask,
             self._explain,
             record,
-            self._handled_keys,
+            self.recording.taken_keys,
             self._standstill,
             self.habits,
             self._sent_texts,
@@ -336,7 +362,9 @@ class Cluster:
         ``timeout`` is another name of ``timeout_s``. Raises UnprovenError without keys or programs, and if keys are
         missing while a fault still holds one of the programs.
         """
-        missing, explanation = await_keys_of_test(self, keys, programs, timeout_s if timeout is None else timeout)
+        missing, explanation = await_keys_of_test(
+            self, keys, programs, timeout_s if timeout is None else timeout, self._key_patterns
+        )
         return self._record_loss(missing, explanation) if missing else Lost()
 
     def producer(self, group: str = "brokerlab-test") -> BlockingProducer | SystemProducer:
@@ -428,11 +456,12 @@ class Cluster:
         for program in self.recording.programs:
             if not self.failed and (problem := program.unnoticed):
                 self.failed = True
-                raise ProgramError(problem)
+                raise ProgramError("\n".join([problem, *self.recording.ask_missed_addresses()]))
 
     def end_programs(self) -> None:
         """Kill every program that still runs. One that a fault has killed is not started again."""
         for program in self.recording.programs:
+            program.end_requests()
             if program.running or program.killed or not program.ended:
                 program.kill()
 
@@ -536,9 +565,6 @@ class Cluster:
         except LabError as error:
             Plain().line(f"The cluster could not be emptied, so it gets new nodes: {error}")
             return False
-
-    def _handled_keys(self) -> Collection[str]:
-        return handled_counts([program for program in self.recording.programs if program.is_consumer])
 
     def _sent_texts(self, topic: str) -> Collection[str]:
         return self.recording.sent_by_topic.get(topic, ())

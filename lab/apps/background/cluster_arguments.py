@@ -66,6 +66,8 @@ def tables_of_arguments(
     for key, value in options.items():
         if key == "topic":
             raise PlanError(f"topic={value!r}: write a list, topics={[value] if isinstance(value, str) else value!r}")
+        if key == "alias":
+            raise PlanError(f"alias={value!r}: write aliases={[value] if isinstance(value, str) else value!r}")
         if key != key.lower():  # RocketMQ's properties are in camelCase, keys of a plan in lower case
             raise PlanError(f"{key} is a property of RocketMQ's: settings={{{key!r}: {value!r}}}")
     if plan is not None and stands_for_a_plan(Path(plan)):

@@ -2,7 +2,7 @@
 same plan."""
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, NoReturn
@@ -12,6 +12,7 @@ from lab.apps.background.cluster import Cluster
 from lab.apps.background.cluster_arguments import mode_of, tables_of_arguments
 from lab.apps.background.differences import warn_of
 from lab.apps.background.startup import with_spare_hosts
+from lab.apps.programs.addresses import Addresses, parse_addresses
 from lab.apps.programs.messages import Lost
 from lab.errors import PlanError, SetupError
 from lab.plan.mistakes import Source
@@ -81,6 +82,8 @@ class ClusterPool:
         topics: Sequence[str] = (),
         settings: Mapping[str, Any] | None = None,
         fresh: bool = False,
+        reach: int | Iterable[int] = (),
+        aliases: str | Iterable[str] = (),
         **options: Any,
     ) -> LentCluster:
         """Like `brokerlab.cluster`. After the test the cluster is emptied and kept for the next one, or stopped if the
@@ -88,7 +91,9 @@ class ClusterPool:
 
         With ``fresh``, its nodes are newly started for this test.
         """
-        return LentCluster(self._lend(plan, mode, topics, settings, options, fresh=fresh))
+        return LentCluster(
+            self._lend(plan, mode, topics, settings, options, parse_addresses(reach, aliases), fresh=fresh)
+        )
 
     def without_effect(self) -> list[str]:
         """Return the settings from the command line that none of the clusters could use."""
@@ -148,6 +153,7 @@ class ClusterPool:
         topics: Sequence[str],
         settings: Mapping[str, Any] | None,
         options: dict[str, Any],
+        addresses: Addresses,
         *,
         fresh: bool,
     ) -> Iterator[Cluster]:
@@ -159,7 +165,8 @@ class ClusterPool:
         }
         tables, source = tables_of_arguments(plan, mode, topics, {**(settings or {}), **suite_settings}, options)
         self._applied_settings = (self._applied_settings or set()) | set(suite_settings)
-        cluster = (None if fresh else self._take(tables, tuple(topics))) or self._start(tables, source, topics)
+        idle = None if fresh else self._take(tables, tuple(topics), addresses)
+        cluster = idle or self._start(tables, source, topics, addresses)
         self._lent.append(cluster)
         try:
             yield cluster
@@ -188,19 +195,19 @@ class ClusterPool:
         """Stop all idle clusters."""
         self._shrink(0)
 
-    def _start(self, tables: Mapping[str, Any], source: Source, topics: Sequence[str]) -> Cluster:
+    def _start(self, tables: Mapping[str, Any], source: Source, topics: Sequence[str], addresses: Addresses) -> Cluster:
         try:
             checked = check_tables(tables, source, with_spare_hosts)
             self._shrink(IDLE_MAX - 1)
-            return Cluster(checked, topics, self._out)
+            return Cluster(checked, topics, self._out, addresses)
         except SetupError as error:
             if self._on_setup_error is not None:
                 self._on_setup_error(error)
             raise
 
-    def _take(self, tables: Mapping[str, Any], topics: tuple[str, ...]) -> Cluster | None:
+    def _take(self, tables: Mapping[str, Any], topics: tuple[str, ...], addresses: Addresses) -> Cluster | None:
         for number, (idle_tables, idle_topics, cluster) in enumerate(self._idle):
-            if (idle_tables, idle_topics) == (tables, topics):
+            if (idle_tables, idle_topics, cluster.addresses) == (tables, topics, addresses):
                 del self._idle[number]
                 cluster.reset()
                 return cluster

@@ -26,13 +26,21 @@ from lab.systems.registry import product_of
 
 
 def play_default_faults(
-    cluster: ProgramCluster, checked: CheckedPlan, producer: Program, consumers: Sequence[Program], resume_s: float
+    cluster: ProgramCluster,
+    checked: CheckedPlan,
+    producer: Program,
+    consumers: Sequence[Program],
+    resume_s: float,
+    *,
+    has_database: bool = False,
 ) -> list[str]:
     """Inject and heal the faults while the programs run, and return a sentence for each thing that was not tried.
     Raises PlanError, ProgramError and UnprovenError."""
     recording = cluster.recording
     if not producer.is_producer or not all(consumer.is_consumer for consumer in consumers):
-        raise PlanError("name a program with acknowledged=PATTERN, and then any with handled=PATTERN")
+        raise PlanError(
+            "name a program with acknowledged=PATTERN or request=COMMAND, and then any with handled=PATTERN"
+        )
     if recording.faults:
         raise PlanError("the default faults need a cluster that has had no other fault in this test")
     plan = checked.plan
@@ -44,6 +52,7 @@ def play_default_faults(
         len(consumers),
         obstruction=Obstruction.CONSUMERS if has_consumer else None,
         may_replace_first=True,
+        has_database=has_database,
     )
     written, _ = plan_from_tables({**tables_to_check(plan), "fault": steps, "time_limit": time_limit_of(steps)})
     topic = recording.named_topics.get(producer.name, plan.load.topic)

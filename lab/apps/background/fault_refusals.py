@@ -20,6 +20,7 @@ from lab.stages.checking.faults import fault_mistakes
 from lab.stages.checking.simulation import not_simulated
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.catalogue import FaultSpec
+from nemesis.clients.disconnect import NO_PORTS
 from nemesis.effects import Effect, Need
 from nemesis.fault import FaultError
 from nemesis.levers.operator_levers import Duty
@@ -72,6 +73,8 @@ class FaultRefusals:
             raise PlanError(f"{spec.text}: this machine cannot {feature} of these nodes; see `lab doctor`")
         if spec.effects.has(Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS) and world.producers is None:
             raise PlanError(f"{spec.text}: the cluster has no load; {self._load_advice()}")
+        if spec.effects.has(Effect.DISCONNECTS_DATABASE) and not (world.database and world.database.ports):
+            raise PlanError(f"{spec.text}: {NO_PORTS}")
 
     async def _check_targets(self, spec: FaultSpec, world: World) -> None:
         """Raise PlanError, with advice, if the present state of a fault's targets does not allow it."""

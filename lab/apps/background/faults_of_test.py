@@ -20,6 +20,8 @@ from lab.apps.program_faults.program_targets import (
 from lab.apps.programs.application_report import ApplicationRecording
 from lab.apps.programs.program import Program
 from lab.errors import PlanError, UnprovenError
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of
 
 
 class FaultsOfTest:
@@ -63,6 +65,8 @@ class FaultsOfTest:
     def _hit_cluster(self, spec: str) -> Fault:
         """Inject a fault into the cluster, and record it, also for the plan that replays the test."""
         asked_ns = time.monotonic_ns()
+        for program in self._recording.programs if effects_of(spec).has(Effect.DISCONNECTS_DATABASE) else ():
+            program.may_return = True  # it may crash, and is then started again
         injection = self._process.ask(Inject(spec))
         self._experiment.note_fault(spec)
         return self._recorded_fault(injection, programs=(), asked_ns=asked_ns)

@@ -37,8 +37,10 @@ from lab.apps.control.program_requests import (
     EndProgram,
     GetHabits,
     GetMemberships,
+    GetMissed,
     GetProgram,
     Memberships,
+    OfferAddresses,
     OrderWrites,
     PauseProgram,
     RecordingStart,
@@ -96,8 +98,8 @@ class RequestHandlers:
         self._cluster = cluster
         self._stop = stop
         self._topics = KnownTopics(cluster, cluster.plan.cluster.topics)
-        self.run = run = DrivenRun(cluster, pool, self._topics, FaultRefusals(cluster, typed))  # load and faults
         self._programs = HostedPrograms(cluster)  # the user's applications
+        self.run = run = DrivenRun(cluster, pool, self._topics, FaultRefusals(cluster, typed))  # load and faults
         self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)  # admin commands
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)  # between two tests
@@ -128,6 +130,7 @@ class RequestHandlers:
             AwaitRecovery: lambda _: run.await_recovery(),
             StopLoad: lambda _: run.stop_load(),
             StartProgram: self._start_program,
+            OfferAddresses: self._programs.offer,
             EndProgram: self._programs.end,
             CreateTopics: self._create_topics,
             RememberStart: lambda _: self._reset.remember(),
@@ -156,6 +159,7 @@ class RequestHandlers:
             OrderWrites: self._programs.order_writes,
             PauseProgram: self._programs.pause,
             GetHabits: self._programs.habits,
+            GetMissed: self._programs.missed,
             GetMemberships: self._memberships,
             GetPending: lambda request: _pending_answer(cluster, request.topic),
             SendMessage: self._send,
@@ -173,6 +177,7 @@ class RequestHandlers:
         handler = self.known[type(request)]
         if type(request) in self._fault_requests:
             self.run.refuse_after_drain()
+            self._programs.reached.note_fault()
         if type(request) in self._exclusive_requests and not request.takes_long:
             async with self._change_lock:
                 answer = await handler(request)
@@ -188,6 +193,7 @@ class RequestHandlers:
         await asyncio.gather(self._statuses.stop(), return_exceptions=True)
         self._programs.close()
         await self.run.close()
+        await self._programs.reached.close()
 
     # --- the cluster
 

@@ -2,23 +2,27 @@
 
 import contextlib
 import os
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from checkers.programs.keys import keys_text
 from lab.apps.background.background_process import BackgroundProcess
 from lab.apps.background.experiment import Experiment
 from lab.apps.background.node_logs import Node
 from lab.apps.control.fault_requests import FindTools
 from lab.apps.control.program_requests import StartProgram, Supervision
+from lab.apps.programs import request_loop
 from lab.apps.programs.application_report import ApplicationRecording
-from lab.apps.programs.database import BEGIN_EMPTY, Database, KeySource, keys_of
+from lab.apps.programs.database import Database, KeySource, keys_of
 from lab.apps.programs.function_call import command_of_call, function_name
 from lab.apps.programs.program import Program
 from lab.apps.programs.program_command import command_of, name_of
+from lab.apps.programs.program_output import compiled
+from lab.apps.programs.request_command import ports_of_request, refuse_unsound_request
 from lab.errors import PlanError, UnprovenError
+from lab.interpreter import python_command
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,21 +55,34 @@ class Spawner:
         self._numbers = numbers
 
     def start_program(
-        self, launch: Launch, acknowledged: KeySource | None, handled: KeySource | None, topic: str | None
+        self,
+        launch: Launch,
+        acknowledged: KeySource | None,
+        handled: KeySource | None,
+        topic: str | None,
+        repeated: Sequence[str] | None = None,
     ) -> Program:
         """Start a user's program, and note that no plan can replay this run. Raises PlanError.
 
         `acknowledged` and `handled` find the keys of sent and consumed messages, in its output or in its database.
+        With a ``repeated`` request, a pattern finds the acknowledged keys in the output of that command.
         """
         request = self._start_request(launch, self._environment(launch))
+        is_requested = repeated is not None and not callable(acknowledged)
+        loop = None if repeated is None else self._request_loop(request, repeated, acknowledged)
         sources = {
-            "acknowledged": self._source(request.name, "acknowledged", acknowledged),
+            "acknowledged": None if is_requested else self._source(request.name, "acknowledged", acknowledged),
             "handled": self._source(request.name, "handled", handled),
         }
         self._experiment.note_unplanned(f"it ran the program {request.name}")
         if topic is not None:
             self._recording.named_topics[request.name] = topic
-        program = self._start_and_record(request, **sources)
+        program = self._start_and_record(request, is_requested=is_requested, **sources)
+        if loop is not None:
+            pattern = f"^{request_loop.ACKNOWLEDGED}(.+)"
+            service = program if is_requested else None
+            program.requests = Program(self._process.folder, loop.name, loop, pattern, service=service)
+            program.requests.secrets = self._recording.secrets
         for option, source in sources.items():
             if isinstance(source, Database):
                 self._recording.databases[request.name, option] = source
@@ -90,11 +107,24 @@ class Spawner:
         # Its output is not searched for messages.
         return self._start_and_record(request, acknowledged=None, handled=None)
 
+    def _request_loop(
+        self, service: StartProgram, words: Sequence[str], acknowledged: KeySource | None
+    ) -> StartProgram:
+        """Return how to start the program that repeats a request beside a service. Raises PlanError."""
+        refuse_unsound_request(words, has_other_keys=acknowledged is not None)
+        pattern = acknowledged if isinstance(acknowledged, str) else ""
+        compiled("acknowledged", pattern)
+        command = command_of(words[0], words[1:], Path(service.cwd), service.env.get("PATH"))
+        self._recording.requested_ports |= ports_of_request(words)
+        env = {**service.env, "no_proxy": "*", "NO_PROXY": "*"}  # no proxy of the user can be reached from there
+        argv = python_command(request_loop.__name__, pattern, *command)
+        return StartProgram(f"{service.name}-requests", argv, service.host, env, service.cwd)
+
     def _source(self, name: str, option: str, source: KeySource | None) -> str | Database | None:
         """Return a pattern as it is, and for a query the database of the program ``name``, which is about to start.
 
-        Raises PlanError if the query returns keys from before the test, since those would hide the loss of messages
-        with the same keys. Consumers may share a database, and producers may not.
+        The rows that it has by now do not count. Consumers may share a database, and producers may not: that raises
+        PlanError.
         """
         if not callable(source):
             return source
@@ -102,16 +132,14 @@ class Spawner:
         if twin := next((other for other in others if other.query == source), None):
             if option == "acknowledged":
                 raise PlanError(f"{twin.program} has the same query: let each producer's query return its own keys")
-            return Database(source, twin.program)
+            return Database(source, twin.program, twin.old)
+        old = Counter[str]()
         with contextlib.suppress(UnprovenError):  # the program may create its table itself
             old = keys_of(source)
             for other in others if old and option == "handled" else ():
                 other.ask()
                 old -= other.keys
-            if old:
-                returned = f"the query for {option} keys returns {keys_text(list(old))} before {name} has started"
-                raise PlanError(f"{returned}: {BEGIN_EMPTY}, without a heading")
-        return Database(source, name)
+        return Database(source, name, old)
 
     def _environment_with_tools(self, launch: Launch) -> dict[str, str]:
         """Return a program's environment with the vendor's admin tools first on its PATH."""
@@ -140,10 +168,15 @@ class Spawner:
         return StartProgram(name, argv, launch.host, environment, str(folder), launch.supervision)
 
     def _start_and_record(
-        self, request: StartProgram, acknowledged: str | Database | None, handled: str | Database | None
+        self,
+        request: StartProgram,
+        acknowledged: str | Database | None,
+        handled: str | Database | None,
+        *,
+        is_requested: bool = False,
     ) -> Program:
         """Start a user's program, add it to the test's recording, and return it."""
-        program = Program(self._process.folder, request.name, request, acknowledged, handled)  # starts the process
+        program = Program(self._process.folder, request.name, request, acknowledged, handled, is_requested=is_requested)
         program.secrets = self._recording.secrets
         self._recording.programs.append(program)
         return program

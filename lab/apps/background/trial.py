@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from checkers.declarations.check_names import CheckCode, is_check_file
 from checkers.programs.observations import FailedSends, Flow, Obstacle, Untried
 from checkers.programs.recording import Recording
-from checkers.programs.result import NOT_TRIED, FlowFigures, ProgramFinding, parse_programs_result
+from checkers.programs.result import NOT_TRIED, FlowFigures, ProgramFinding
 from checkers.results.verdict import Severity, Validity, Verdict
 from lab.apps.background.cluster import Cluster
 from lab.apps.background.startup import with_spare_hosts
@@ -33,11 +33,14 @@ from lab.apps.programs.program import Program, Supervision
 from lab.apps.programs.program_command import command_of
 from lab.apps.programs.program_output import compiled
 from lab.apps.programs.program_variables import secrets_of, with_addresses
+from lab.apps.programs.reporter import programs_result
+from lab.apps.programs.request_command import refuse_unsound_request
 from lab.apps.programs.trial_result import OF_OTHER_CHECKS
 from lab.apps.programs.trial_result import Application as Application
 from lab.apps.programs.trial_result import TrialResult as TrialResult
 from lab.apps.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.errors import PlanError, ProgramError, UnprovenError
+from lab.hosts.networking.machine_ports import relay_for
 from lab.plan.mistakes import Source
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
@@ -49,6 +52,7 @@ from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.results.trusted_code import code_of_plan
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import product_of
+from nemesis.clients.disconnect import NO_PORTS
 from nemesis.effects import Effect
 from nodes.terminal import visible
 
@@ -90,17 +94,23 @@ def checked_trial(tables: Mapping[str, Any], source: Source, application: Applic
         raise PlanError("idle needs the lab's own load, and here your program sends the messages; leave it out")
     if has_effect(written, Effect.CHANGES_CONSUMERS):
         raise PlanError("deploy changes the lab's own consumers, and here your program consumes; leave it out")
+    if has_effect(written, Effect.DISCONNECTS_DATABASE) and not application.addresses.reached:
+        raise PlanError(f"disconnect: {NO_PORTS}")
     nemesis = replace(checked.plan.nemesis, faults=written.nemesis.faults or checked.plan.nemesis.faults)
     return checked, replace(checked.plan, fault=written.fault, nemesis=nemesis)
 
 
 def refuse_mistakes(application: Application) -> None:
-    """Raise PlanError for a program that does not exist or a pattern that is none, before any cluster starts."""
-    for command in (application.command, *application.consumers):
+    """Raise PlanError for a program that does not exist, a pattern that is none or a port without a server, before any
+    cluster starts. Call it before the process leaves the machine's network."""
+    sources = sum(source is not None for source in (application.acknowledged, application.acknowledged_query))
+    if application.request is not None:
+        refuse_unsound_request(application.request, has_other_keys=bool(sources))
+    for command in filter(None, (application.command, *application.consumers, application.request)):
         command_of(command[0], command[1:], Path.cwd(), {**os.environ, **application.env}.get("PATH"))
     for option in ("acknowledged", "handled", "key", "failed"):
         compiled(option, getattr(application, option))
-    if (application.acknowledged is None) == (application.acknowledged_query is None):
+    if sources > 1 or not (sources or application.request):
         raise PlanError("give either --acknowledged PATTERN or --acknowledged-query COMMAND")
     if application.handled is not None and application.handled_queries:
         raise PlanError("give either --handled PATTERN or --handled-query COMMAND")
@@ -112,6 +122,8 @@ def refuse_mistakes(application: Application) -> None:
         raise PlanError("--max-failed needs --failed PATTERN, which finds the lines that report a failed send")
     if application.failed is not None and re.search(application.failed, ""):
         raise PlanError(f"--failed {application.failed!r} matches even an empty line")
+    if application.addresses.reached:
+        relay_for(application.addresses.reached)
 
 
 def try_program(
@@ -140,13 +152,13 @@ def try_program(
         return result
 
     if not application.creates_topic:
-        with Cluster(checked, [application.topic], out) as cluster:
+        with Cluster(checked, [application.topic], out, application.addresses) as cluster:
             try:
                 return tried(cluster)
             except TopicRefusedError as refusal:
                 show.line(f"the program creates {application.topic} itself, and the lab had done so ({refusal})")
                 show.line("starting again as with --no-create-topic")
-    with Cluster(with_probe_topic(checked.plan), [], out) as cluster:
+    with Cluster(with_probe_topic(checked.plan), [], out, application.addresses) as cluster:
         return tried(cluster)
 
 
@@ -216,6 +228,7 @@ def _record_programs(cluster: Cluster, plan: Plan, application: Application, sho
 def _started_programs(cluster: Cluster, application: Application, return_s: float, show: Show) -> FaultedPrograms:
     env = with_addresses(application.env, cluster.environment)
     cluster.recording.secrets |= secrets_of(env)
+    cluster.recording.in_python = False
     spawn = partial(
         cluster.spawn, env=env, supervision=Supervision.EXITS if application.restarts else Supervision.FAULTS
     )
@@ -226,7 +239,12 @@ def _started_programs(cluster: Cluster, application: Application, return_s: floa
     cluster.recording.named_groups |= zip((consumer.name for consumer in consumers), application.groups, strict=False)
     _await_connections(consumers)
     acknowledged = application.acknowledged_query or application.acknowledged
-    producer = spawn(*application.command, acknowledged=acknowledged, handled=None if consumers else handled[0])
+    producer = spawn(
+        *application.command,
+        acknowledged=acknowledged,
+        handled=None if consumers else handled[0],
+        request=application.request,
+    )
     resume_s = application.resume_s or cluster.resume_s
     consumers = consumers or [producer] * bool(handled[0])
     handle_s = max(resume_s, return_s)
@@ -238,8 +256,7 @@ def _judged_trial(cluster: Cluster) -> TrialResult:
     verdict = cluster.reporter.judge_programs(code_of_plan(cluster.plan))
     verdict_json = verdict.encode()
     stored = msgspec.json.decode(verdict_json)
-    details = (record["details"] for record in stored["records"] if record["checker"] == CheckCode.PROGRAMS_GO_ON)
-    result = parse_programs_result(next(details, {}))
+    result = programs_result(verdict)
     figures = next(iter(result.flows), FlowFigures())
     findings = list(result.findings)
     failures = [one for one in findings if one.severity is not Severity.NOTE]

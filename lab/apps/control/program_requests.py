@@ -6,7 +6,8 @@ from typing import Any
 from msgspec import Struct
 
 from checkers.programs.observations import Membership
-from lab.apps.control.request import Request
+from lab.apps.control.request import Done, Request
+from lab.apps.programs.addresses import Addresses
 from lab.systems.interface.programs import ProgramGuide
 from nemesis.levers.custom_levers import Removal
 from nemesis.timing.write_orders import WriteOrder, WriteState
@@ -22,6 +23,25 @@ class RecordingStart(Struct):
 
 class BeginRecording(Request[RecordingStart], tag="record"):
     """Forget all recorded events, since a test takes over the cluster in the state of its start."""
+
+
+class OfferAddresses(Request[Done], tag="addresses"):
+    """Give the programs that start from now on these addresses, in place of earlier ones."""
+
+    addresses: Addresses
+    relay: str  # the socket of the relay to the reached ports
+
+
+class Missed(Struct):
+    """What programs have tried to reach, and the lab does not offer."""
+
+    addresses: list[tuple[str, int]] = []
+    names: list[str] = []
+    obstacle: str = ""  # why the usual addresses do not work, if a program has tried one
+
+
+class GetMissed(Request[Missed], tag="missed"):
+    """Ask for the addresses that programs have tried in vain."""
 
 
 class Supervision(StrEnum):

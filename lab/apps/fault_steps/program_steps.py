@@ -26,6 +26,8 @@ from lab.apps.fault_steps.target import NotApplicableError, Target
 from lab.apps.program_faults.fault_names import (
     CONNECTED,
     CRASH,
+    DATABASE_AWAY,
+    DATABASE_BACKLOG,
     FURTHER_FAILOVER,
     LATER_CRASHES,
     LOST_ANSWERS,
@@ -86,11 +88,13 @@ def default_faults(
     once: bool = False,
     obstruction: Obstruction | None = None,
     may_replace_first: bool = False,
+    has_database: bool = False,
 ) -> tuple[list[Step], Obstruction | None]:
     """Return the faults of `lab try` for a plan without any, and why they put no weak answer at risk, if so.
 
-    They are the failovers, the stops of so many ``consumers``, an outage that the producer must notice, with ``once`` a
-    loss of answers, and the producer's crash. An ``obstruction`` leaves out that outage, and one by bounds all but the
+    They are the failovers, the stops of so many ``consumers``, an outage of the database if the programs have one, an
+    outage that the producer must notice, with ``once`` a loss of answers, and the producer's crash.
+    An ``obstruction`` leaves out that outage, and one by bounds all but the
     failovers. ``returns`` is the plan's key of that name. A second promotion is safe only if the first has kept the
     promise, and the former leader has returned as the system demands. Otherwise it is left out, or with
     ``may_replace_first`` takes the place of the first failover.
@@ -117,7 +121,8 @@ def default_faults(
     else:
         obstruction = Obstruction.PROMOTION
     answers = [{"id": LOST_ANSWERS, "kind": "partition:one-way-in:producer", "for": duration(RETRIES_S + 1)}]
-    return _followed_by(steps, *_stops_of_consumers(consumers), outage, answers * once, _producer_crash()), obstruction
+    of_programs = [*_stops_of_consumers(consumers), _database_outage(target) * has_database]
+    return _followed_by(steps, *of_programs, outage, answers * once, _producer_crash()), obstruction
 
 
 def status_faults(target: Target) -> list[Step]:
@@ -160,6 +165,16 @@ def _stops_of_consumers(consumers: int) -> list[list[Step]]:
         for number in range(1, consumers + 1)
         for name, option in (*crashes, (ORDERLY_STOP, ",signal=TERM"))
     ]
+
+
+def _database_outage(target: Target) -> list[Step]:
+    """A producer that needs the database sends nothing without it. So the consumers are frozen first, and have messages
+    left when it is gone."""
+    away = {"id": DATABASE_AWAY, "kind": "disconnect:database", "for": duration(RETRIES_S + 1)}
+    if target.no_consumers:
+        return [away]
+    pause = {"id": DATABASE_BACKLOG, "kind": "pause:consumers", "for": duration(BACKLOG_BEFORE_S + 1)}
+    return [pause, away | {"during": DATABASE_BACKLOG, "at": duration(BACKLOG_BEFORE_S)}]
 
 
 def _producer_crash() -> list[Step]:

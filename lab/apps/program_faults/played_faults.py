@@ -116,6 +116,8 @@ class PlayedFaults(FaultRecorder):
                 await self._look()
             if aimed and action is Action.HEAL and aimed.kills_programs:
                 await self._programs.end_sessions(aimed.programs)
+            if action is Action.INJECT:
+                self._programs.reached.note_fault()
             connections = self._own_nodes.connections() if action is Action.INJECT else {}
             record = await super().run_and_record(incident, action, notes)
         finally:

@@ -4,6 +4,7 @@ import os
 import shlex
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -11,7 +12,9 @@ from typing import Any, Final
 from checkers.explanation.remarks.declared_remarks import declared_remarks
 from checkers.history.meta import parse_meta
 from checkers.programs.faults import FaultTimes
+from checkers.programs.handling import handled_counts
 from checkers.programs.observations import (
+    DeadLetters,
     Groups,
     Habits,
     Membership,
@@ -23,10 +26,11 @@ from checkers.programs.observations import (
 from checkers.programs.recording import Recording, fault_observation
 from checkers.results.remarks import Remark
 from checkers.safe_files import replace_file
-from checkers.text.passwords import masked_command
-from lab.apps.control.program_requests import GetHabits, GetMemberships, RecordingStart
+from checkers.text.passwords import masked_command, masked_text
+from lab.apps.control.program_requests import GetHabits, GetMemberships, GetMissed, RecordingStart
 from lab.apps.control.request import Ask
 from lab.apps.control.topic_requests import GetPending
+from lab.apps.programs.addresses import LOCALHOST
 from lab.apps.programs.application_history import (
     Acknowledgement,
     Reading,
@@ -38,6 +42,7 @@ from lab.apps.programs.application_history import (
     with_proven_losses,
 )
 from lab.apps.programs.database import Database
+from lab.apps.programs.missed_addresses import missed_address_texts
 from lab.apps.programs.program import Program
 from lab.errors import LabError
 from lab.recording.event import Event, encode_line
@@ -67,6 +72,8 @@ class ApplicationRecording:
         self.secrets: set[str] = set()  # hidden wherever the output of a program is shown
         self.named_topics: dict[str, str] = {}  # by program, where the test has said which topic it uses
         self.named_groups: dict[str, str] = {}  # by program, where the user has declared its consumer group
+        self.requested_ports: set[int] = set()  # those that the requests to services may try before these listen
+        self.in_python = True  # advice names arguments, and not the options of a command
         self.faults: list[FaultTimes] = []
         self.readings: list[Reading] = []
         self.notes: list[Observation] = []
@@ -148,6 +155,19 @@ class ApplicationRecording:
         except LabError:
             return {kind: [] for kind in HABIT_KINDS}
 
+    def ask_missed_addresses(self) -> list[str]:
+        """Return a sentence for each address that a program has tried and the lab does not offer, with the remedy.
+        Nothing if the cluster is gone."""
+        try:
+            missed = self._ask(GetMissed())
+        except LabError:
+            return []
+        addresses = [(at, port) for at, port in missed.addresses if at != LOCALHOST or port not in self.requested_ports]
+        texts = missed_address_texts(addresses, missed.names, in_python=self.in_python)
+        if missed.obstacle:
+            texts.append(f"On this machine, localhost does not lead to the cluster: {missed.obstacle}")
+        return [masked_text(text, self.secrets) for text in texts]
+
     def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
         """Return a history event with how the programs were seen to use the broker (``habits``), and this system's
         advice against skipped messages.
@@ -173,6 +193,11 @@ class ApplicationRecording:
             for key, t_ns in dict(program.times).items():
                 times[key] = min(t_ns, times.get(key, t_ns))
         return times
+
+    def taken_keys(self) -> Counter[str]:
+        """Return the keys that consumers have taken from a queue: the handled ones, and the dead letters."""
+        dead = {key for note in self.notes if isinstance(note, DeadLetters) for key in note.keys}
+        return handled_counts([program for program in self.programs if program.is_consumer]) | Counter(dead)
 
     def programs_with_lost_keys(self) -> list[Program]:
         """Return the producers that printed a message as acknowledged which the lab then did not find in the topic."""

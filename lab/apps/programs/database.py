@@ -32,7 +32,7 @@ RETRY_S: Final = 3.0
 """When an answer is needed, a failing query is repeated for so long, since the application may hold a lock."""
 AHEAD_NS: Final = 1_000_000_000
 """A consumer may handle a message so long before its producer reports the acknowledgement."""
-BEGIN_EMPTY: Final = "begin with an empty table, or select only the keys of this test"
+BEGIN_EMPTY: Final = "use new keys, begin with an empty table, or select only the keys of this test"
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,8 +73,10 @@ class Database:
     earliest time at which it can have been written, so that a late answer is never taken for recent work.
     """
 
-    def __init__(self, query: Query, program: str) -> None:
+    def __init__(self, query: Query, program: str, old: Collection[str] = ()) -> None:
+        """``old`` are the rows from before the test, which do not count."""
         self.query = query
+        self.old = Counter(old)
         self.program = program
         self.add: Callable[[str, int], None] = lambda key, t_ns: None
         self.keys = Counter[str]()
@@ -89,7 +91,7 @@ class Database:
         with self._lock:
             began_ns = time.monotonic_ns()
             try:
-                answer = keys_of(self.query)
+                answer = keys_of(self.query) - self.old
             except UnprovenError as error:
                 self.problem = f"the query of {self.program}'s database failed: {error}"
                 return
@@ -124,12 +126,17 @@ class Database:
             time.sleep(POLL_S)
             self.ask()
 
+    def reused(self, keys: Iterable[str]) -> list[str]:
+        """Return those of the keys that old rows have, too. Such a row would hide the loss of a message."""
+        return [key for key in keys if key in self.old]
+
     def refuse_foreign_rows(self, acknowledged_ns: Mapping[str, int]) -> None:
         """Raise UnprovenError unless the rows can be the handled ones of these keys, which were acknowledged at these
-        times. Old rows get here if the query failed before the program's start."""
+        times. The first answer has old rows if the query failed before the program's start."""
         rows = list(self.keys)
         times_ns = printing_times_by_key(acknowledged_ns)
-        if old := [key for key, t_ns in self._first_answer.items() if times_ns.get(key, 0) > t_ns + AHEAD_NS]:
+        old = [key for key, t_ns in self._first_answer.items() if times_ns.get(key, 0) > t_ns + AHEAD_NS]
+        if old := [*self.reused(times_ns), *old]:
             raise UnprovenError(
                 f"{self.program}'s database had keys before they were acknowledged ({keys_text(old)}): {BEGIN_EMPTY}"
             )

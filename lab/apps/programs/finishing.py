@@ -13,6 +13,7 @@ from checkers.programs.keys import keys_text, possible_keys, printing_times_by_k
 from checkers.programs.observations import Awaited, Flow, LastKey, Membership, Obstacle, Pending, UnprovenStore
 from checkers.programs.standstill import RESUME_MIN_S
 from checkers.text.formatting import many
+from lab.apps.programs.dead_letters import note_dead_letters
 from lab.apps.programs.handling import await_handling, await_shared_keys, await_unknown_groups, ended_wait
 from lab.apps.programs.program import GRACE_S, Program
 from lab.apps.programs.program_cluster import ProgramCluster
@@ -59,7 +60,7 @@ def finish_programs(cluster: ProgramCluster, flows: Sequence[RunningFlow], show:
     if the query of its database proves nothing.
     """
     consumers = list(dict.fromkeys(consumer for flow in flows for consumer in flow.consumers))
-    _stop_programs([producer for flow in flows for producer in flow.producers if producer not in consumers])
+    _stop_producers([producer for flow in flows for producer in flow.producers], consumers)
     endings = []
     for flow in flows:
         endings.append(_Ending(cluster, flow, show))
@@ -76,7 +77,7 @@ def finish_programs_at_once(cluster: ProgramCluster, running: RunningFlow, show:
     key just after its commit has done so for every message that is not pending.
     """
     consumers = running.consumers
-    _stop_programs([producer for producer in running.producers if producer not in consumers], HURRIED_S)
+    _stop_producers(running.producers, consumers, HURRIED_S)
     ending = _Ending(cluster, running, show, is_hurried=True)
     if consumers:
         ending.record_groups()
@@ -91,6 +92,13 @@ def record_stores(cluster: ProgramCluster) -> None:
     proves nothing about that fault. The inspection may stop all nodes."""
     for text in cluster.store_doubts():
         cluster.note(UnprovenStore(t_ns=time.monotonic_ns(), text=text))
+
+
+def _stop_producers(producers: Sequence[Program], consumers: Sequence[Program], grace_s: float = GRACE_S) -> None:
+    """End all requests, and stop the producers that are not needed as consumers."""
+    for producer in producers:
+        producer.end_requests()
+    _stop_programs([producer for producer in producers if producer not in consumers], grace_s)
 
 
 def _stop_programs(programs: Sequence[Program], grace_s: float = GRACE_S) -> None:
@@ -148,6 +156,7 @@ class _Ending:
         memberships = self.record_groups()
         first_wait_s = min(TOLD_AFTER_S, handle_s)
         is_behind = await_handling(printed, consumers, first_wait_s)
+        self._note_dead_letters()
         if is_behind or await_shared_keys(printed.counts, consumers, first_wait_s) or len(consumers) > 1:
             with contextlib.suppress(UnprovenError):  # the read after the wait tells it
                 self._find_lost_keys()
@@ -170,6 +179,12 @@ class _Ending:
             return set()
         committed = {key for standing in self._progress.standings() for key in standing.given_up()}
         return set() if committed.isdisjoint(seemed_lost) else committed
+
+    def _note_dead_letters(self) -> None:
+        """Look for the keys that any of the consumers lacks, since each may be a group of its own."""
+        keys = list(possible_keys(self._printed))
+        missing = {key for consumer in self._consumers for key in unhandled_keys(keys, [consumer])}
+        note_dead_letters(self._cluster, self._flow.topic, self._running.key, missing)
 
     def _keys_to_handle(self, keys: Iterable[str]) -> list[str]:
         so_far = self._cluster.recording.so_far()
@@ -210,6 +225,7 @@ class _Ending:
         cluster = self._cluster
         messages = self._messages
         cluster.recording.confirm_databases("handled", self._consumers)
+        self._note_dead_letters()
         for text in self._doubts_about_keys():
             cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=text))
         doubt = ""

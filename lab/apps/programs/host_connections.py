@@ -48,6 +48,23 @@ def peer_addresses(pid: int) -> set[str]:
     return {connection.remote_address for connection in _own_connections(pid) if connection.is_established}
 
 
+def local_ports_by_peer(pid: int) -> dict[tuple[str, int], list[int]]:
+    """Return the ports from which a program is connected to each address and port now."""
+    ports: dict[tuple[str, int], list[int]] = {}
+    for one in _own_connections(pid):
+        if one.is_established:
+            ports.setdefault((one.remote_address, int(one.remote.partition(":")[2], 16)), []).append(one.local_port)
+    return ports
+
+
+def search_domains() -> list[str]:
+    """Return the domains that this machine's resolver appends to a name."""
+    with contextlib.suppress(OSError):
+        rows = [line.split() for line in Path("/etc/resolv.conf").read_text(errors="replace").splitlines()]
+        return [domain.rstrip(".") for row in rows if row[:1] in (["search"], ["domain"]) for domain in row[1:]]
+    return []
+
+
 def program_with_port(pids: Mapping[str, int], port: int) -> str:
     """Return the name of the program that has a connection from this port. ``pids`` has the running programs of one
     host. The result is empty if the connection is already closed."""

@@ -13,6 +13,9 @@ from typing import Final
 from lab.apps.control.program_requests import (
     EndProgram,
     GetHabits,
+    GetMissed,
+    Missed,
+    OfferAddresses,
     OrderWrites,
     Paused,
     PauseProgram,
@@ -25,7 +28,9 @@ from lab.apps.control.program_requests import (
 )
 from lab.apps.program_faults.program_faults import ProgramFault
 from lab.apps.program_faults.program_targets import PROCESS_SPECS
-from lab.apps.programs.host_connections import peer_addresses, program_with_port
+from lab.apps.programs.addresses import LOCALHOST
+from lab.apps.programs.cluster_entrances import ClusterEntrances
+from lab.apps.programs.host_connections import local_ports_by_peer, peer_addresses, program_with_port, search_domains
 from lab.apps.programs.program_connections import (
     CONNECTIONS_MAX,
     ProgramConnections,
@@ -34,7 +39,10 @@ from lab.apps.programs.program_connections import (
     with_program,
 )
 from lab.apps.programs.terminal import Terminal
-from lab.infrastructure import NodeSpec
+from lab.hosts.networking.reached_ports import ReachedPorts
+from lab.hosts.networking.socket_tables import ESTABLISHED, tcp_sockets
+from lab.infrastructure import NodeExit, NodeSpec
+from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.programs import Habit
 from nemesis.timing.write_orders import PassOne, Release, Report, WriteGate, WriteState
@@ -64,8 +72,23 @@ class HostedPrograms:
         self._gate_obstacle = ""
         self.played_kills: set[str] = set()
         """The ids of a plan's faults that are under way, whose healing gives any program a new process."""
+        self.reached = cluster.database = ReachedPorts(cluster.hosts)
+        self._entrances = ClusterEntrances(cluster, self.reached)
         self.connections = ProgramConnections(self._program_with_port)
         self._parse = lru_cache(CONNECTIONS_MAX)(self._habits_of)  # most connections are unchanged when asked again
+
+    async def offer(self, request: OfferAddresses) -> None:
+        """Replace the reached ports and the aliases. Raises LeverError."""
+        await self.reached.offer(request.addresses.reached, self._cluster.topology.clients, request.relay)
+        self._entrances.aliases = request.addresses.aliases
+
+    async def missed(self, request: GetMissed) -> Missed:
+        """Return what the programs have tried to reach beside the cluster, each other and the offered addresses."""
+        seen = self.connections.missed()
+        reached = [(LOCALHOST, port) for port in self.reached.ports]
+        tried = [one for one in seen.addresses() if one not in reached and not self._cluster.hosts.name_at(one[0])]
+        others = [address for address in tried if address not in self._entrances.offered()]
+        return Missed(others, seen.names(search_domains()), self._entrances.obstacle if others != tried else "")
 
     async def start(self, request: StartProgram) -> StartedProgram:
         """Start a program. Raises LeverError, and ValueError for a wrong host or name."""
@@ -79,6 +102,8 @@ class HostedPrograms:
         folder = self._cluster.folder.programs / name
         if request.handled is not None:
             self._terminals[name] = Terminal(folder / "stderr", re.compile(*request.handled))
+        if request.step is None:
+            await self._entrances.open(host)
         if request.may_consume:
             await self._filter_writes(name, folder / "stderr")
         spec = NodeSpec(
@@ -93,11 +118,11 @@ class HostedPrograms:
             is_program=True,
             output_fd=self._terminals[name].fd if name in self._terminals else None,
         )
-        if self._cluster.system.abilities.habits is not None:
+        if self._cluster.system.abilities.habits or isinstance(self._cluster.infrastructure, LocalInfrastructure):
             self.connections.watch(host, self._cluster.hosts.fd(host))
         pid = await self._cluster.supervisor.spawn(spec)
         self._known[name] = request
-        if request.supervision is Supervision.EXITS:
+        if request.supervision is Supervision.EXITS or (self.reached.ports and request.step is None):
             self._supervising.append(asyncio.create_task(self._restart_after_exits(name)))
         return StartedProgram(pid, str(folder / "stderr"))
 
@@ -132,7 +157,7 @@ class HostedPrograms:
             pid=supervisor.pid(name),
             code=None if last is None else last.code,
             signal=None if last is None else last.signal,
-            returns=name not in self._retired and (is_held or supervision is Supervision.EXITS),
+            returns=name not in self._retired and (is_held or self._is_restarted(name, last)),
             ends=[ProcessEnd(ended.t_ns, ended.code, ended.signal, is_own=not ended.expected) for ended in exits],
         )
 
@@ -174,6 +199,7 @@ class HostedPrograms:
         servers = [
             cluster.hosts.address(host) for host in cluster.hosts.names() if host not in cluster.topology.clients
         ]
+        servers += (address for address, _ in self._entrances.offered() if address != LOCALHOST)
         gate.add_program(name, output, servers, guide().send_pattern if guide else "")
 
     async def _release_after_signal(self, name: str) -> None:
@@ -227,15 +253,31 @@ class HostedPrograms:
     def connected_brokers(self, name: str) -> list[str]:
         """Return the brokers to which a program is connected now."""
         cluster = self._cluster
-        pid = self._cluster.supervisor.running_pids().get(name)
-        addresses = set() if pid is None else peer_addresses(pid)
-        return [node for node in cluster.topology.brokers if cluster.hosts.address(node) in addresses]
+        if (pid := cluster.supervisor.running_pids().get(name)) is None:
+            return []
+        addresses = peer_addresses(pid)
+        own = cluster.hosts.address(self._known[name].host)
+        offered = self._entrances.offered()
+        by_peer = local_ports_by_peer(pid) if offered else {}
+        redirected = {(own, port) for peer in offered for port in by_peer.get(peer, ())}  # only the brokers see where
+        return [
+            node
+            for node in cluster.topology.brokers
+            if cluster.hosts.address(node) in addresses
+            or (
+                redirected
+                and any(
+                    one.remote in redirected and one.state == ESTABLISHED for one in tcp_sockets(cluster.hosts, node)
+                )
+            )
+        ]
 
     def close(self) -> None:
         """Start no program again, and watch no connection any more."""
         for task in self._supervising:
             task.cancel()
         self.connections.close()
+        self._entrances.close()
         while self._terminals:
             self._terminals.popitem()[1].close()
 
@@ -249,17 +291,27 @@ class HostedPrograms:
         return () if habits_of is None else habits_of(sent, received)
 
     async def _restart_after_exits(self, name: str) -> None:
-        """Start a program again whenever it has ended by itself. After a fault, the healing does that."""
+        """Start a program again whenever it has ended by itself, if it `_is_restarted`. After a fault, the healing does
+        that."""
         supervisor = self._cluster.supervisor
         while name not in self._retired:
             await asyncio.sleep(POLL_S)
             if supervisor.state(name) in ALIVE:
                 continue
-            if not next(ended for ended in reversed(supervisor.exits) if ended.node == name).expected:
+            last = next(ended for ended in reversed(supervisor.exits) if ended.node == name)
+            if not last.expected and self._is_restarted(name, last):
                 await asyncio.sleep(RESTART_S)
                 if name not in self._retired:
                     with contextlib.suppress(LeverError):  # it then shows as a program that does not go on
                         await supervisor.start(name)
+
+    def _is_restarted(self, name: str, last: NodeExit | None) -> bool:
+        """Return whether a program is supervised, or has crashed at an outage of its database."""
+        if self._known[name].supervision is Supervision.EXITS:
+            return True
+        if last is None or last.expected or last.code == 0:
+            return False
+        return self.reached.explains_exit(self._cluster.supervisor.starts[name][-1], last.t_ns)
 
     def _program_with_port(self, host: str, port: int) -> str:
         supervisor = self._cluster.supervisor

@@ -3,6 +3,7 @@
 An incomplete read proves nothing, neither a loss nor its absence: it raises UnprovenError.
 """
 
+import re
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -238,6 +239,12 @@ class Messages:
         """Return whether one read, which need not be complete, finds any of these keys."""
         return bool(self._read_once(self.topic, whole=False)[0].copies(keys))
 
+    def keys_in_other_topics(self, name: re.Pattern[str], keys: Collection[str]) -> dict[str, list[str]]:
+        """Return, for the other topics whose names match, those of the keys that one read of each finds."""
+        topics = filter(name.search, self._ask(ListOtherTopics(self.topic)).names)
+        found = {topic: list(self._read_once(topic, whole=False)[0].copies(keys)) for topic in topics}
+        return {topic: present for topic, present in found.items() if present}
+
     @property
     def last_stored(self) -> MessagesByKey:
         """The messages that the last call of `lost` has seen."""
@@ -351,7 +358,7 @@ class Messages:
 
     def other_topics(self) -> list[str]:
         """Return the topics of applications, without this one and without those of the system."""
-        return self._ask(ListOtherTopics(self.topic)).names
+        return [name for name in self._ask(ListOtherTopics(self.topic)).names if not name.startswith("%")]
 
 
 def _removed(stored: MessagesByKey, acknowledged: Iterable[str], taken: Collection[str]) -> set[str]:

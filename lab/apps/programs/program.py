@@ -53,13 +53,22 @@ class Program:
         command: StartProgram | Mapping[str, Any],
         acknowledged: str | Database | None,
         handled: str | Database | None = None,
+        *,
+        is_requested: bool = False,
+        service: Program | None = None,
     ) -> None:
+        """Start a program. The keys of one that ``is_requested`` are acknowledged by the program that has it as its
+        ``service``."""
+        self._service = service
+        self._is_requested = is_requested
+        self.requests: Program | None = None
+        """The program that repeats its request, and prints a line for each."""
         self._databases: dict[PrintedKeys, Database] = {}
         self._acknowledged = self._keys_from("acknowledged", acknowledged)
         self._handled = self._acknowledged if handled is None else self._keys_from("handled", handled)
         self.is_consumer = handled is not None
         """Whether it was started with a pattern or a query for the keys that it has handled."""
-        self.is_producer = acknowledged is not None
+        self.is_producer = acknowledged is not None or is_requested
         request = command if isinstance(command, StartProgram) else StartProgram(name, **command)
         request.may_consume = request.step is None and (self.is_consumer or not self.is_producer)
         if self.is_consumer and (pattern := self._handled.pattern):
@@ -220,15 +229,36 @@ class Program:
 
     def stop(self, grace_s: float = GRACE_S) -> int:
         """Ask the program to end (SIGTERM), and kill it after the grace period. Returns the same as `wait`."""
+        self.end_requests()
         self._note_stop()
         ask(self._folder, EndProgram(self.name, grace_s))
         return self.wait()
 
     def kill(self) -> int:
         """Kill the program and all of its child processes (SIGKILL). Returns the same as `wait`."""
+        self.end_requests()
         self._note_stop()
         ask(self._folder, EndProgram(self.name))
         return self.wait()
+
+    def end_requests(self) -> None:
+        """Make no further request. Those that have no answer yet acknowledge nothing."""
+        if self.requests is not None and not self.requests.ended:
+            self.requests.kill()
+
+    def last_request_text(self) -> str:
+        """Return what has become of its requests, for a program that has no acknowledged key."""
+        lines = self.requests.output.splitlines() if self.requests else []
+        return masked_text(lines[-1], self.secrets) if lines else "no request has ended"
+
+    def failure_at_start(self) -> str:
+        """Return a sentence with the last lines if one of its processes has failed by itself; otherwise nothing."""
+        ends = ask(self._folder, GetProgram(self.name)).ends
+        if (end := next((end for end in reversed(ends) if end.is_own and _exit_code(end)), None)) is None:
+            return ""
+        ending = f"with code {end.code}" if end.signal is None else f"by {end.signal}"
+        with self._changed:
+            return f"{self.name} exited {ending} at its start{self._last_lines_text()}"
 
     def order_writes(self, order: WriteOrder, wait_s: float = 0.0) -> ProgramWrites:
         """Watch, hold or release a consumer's writes; see `OrderWrites`."""
@@ -255,6 +285,8 @@ class Program:
     def forget(self) -> None:
         """Read the rest of the output, after the cluster has ended the program."""
         self._reader.join(END_S)
+        if self.requests is not None:
+            self.requests.forget()
 
     def note_kill(self) -> None:
         """Read the last output of a process that a fault has killed. Whatever its exit code is, it has not failed."""
@@ -321,6 +353,8 @@ class Program:
             no_keys += f" of {self.name}"
         elif database is not None:
             no_keys = database.problem or f"the query of {self.name}'s database returns no key"
+        elif self._is_requested:
+            no_keys = "" if printed.counts else f"no request to {self.name} has succeeded: {self.last_request_text()}"
         else:
             raise PlanError(
                 f"{self.name} was started without acknowledged=PATTERN, which finds the keys of stored messages"
@@ -397,6 +431,7 @@ class Program:
 
     def _add_lines(self, lines: Sequence[str], *, cut: bool = False) -> None:
         now_ns = time.monotonic_ns()
+        answered: list[str] = []
         with self._changed:
             for line in lines:
                 self._lines.append(line)
@@ -404,14 +439,19 @@ class Program:
                 if acknowledged := self._acknowledged.add(line, now_ns, cut=cut):
                     self._lines_to_last_key = len(self._lines)
                     self.last_key_seen_ns = None
+                    if self._service is not None:
+                        answered += acknowledged
                 handled = self._handled.add(line, now_ns, cut=cut) if self.is_consumer else ()
                 if acknowledged or handled:
                     keys = Keys(t_ns=now_ns, program=self.name, acknowledged=acknowledged, handled=handled)
                     self._observations.append(keys)
             self._changed.notify_all()
+        for key in answered:  # without the lock, since the service reads this output under its own
+            assert self._service is not None
+            self._service._add_row(self._service._acknowledged, key, now_ns)
 
     def _add_row(self, keys: PrintedKeys, key: str, t_ns: int) -> None:
-        """Take a new key of a database as if the program had printed it at ``t_ns``."""
+        """Take a new key of a database or a request as if the program had printed it at ``t_ns``."""
         with self._changed:
             t_ns = max(t_ns, self._observations[0].t_ns)  # its first start
             keys.add_keys((key,), t_ns)

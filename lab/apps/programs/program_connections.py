@@ -13,6 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from lab.apps.programs.missed_addresses import ACK, SYN, MissedAddresses
 from lab.hosts.kernel.netns import inside
 from lab.systems.interface.programs import ANY_PROGRAM, HABIT_KINDS, Habit
 
@@ -26,8 +27,7 @@ PACKETS_PER_POLL: Final = 200
 BUFFER_BYTES: Final = 4_000_000
 ALL_PROTOCOLS = 0x0003
 IPV4 = 0x0800
-SYN = 0x02
-ACK = 0x10
+LOOPBACK_NETWORK = 127
 
 
 @dataclass(slots=True)
@@ -53,6 +53,7 @@ class ProgramConnections:
         self._sockets: dict[str, socket.socket] = {}
         self._directions: dict[tuple[bytes, bytes], Direction] = {}  # by address and port of sender and receiver
         self._opened: dict[tuple[bytes, bytes], str] = {}  # each with its program
+        self._missed = MissedAddresses()
         self._polling: asyncio.Task[None] | None = None
 
     def watch(self, host: str, namespace: int) -> None:
@@ -76,6 +77,11 @@ class ProgramConnections:
             for ends, program in self._opened.items()
         ]
 
+    def missed(self) -> MissedAddresses:
+        """Return what was tried in vain until now."""
+        self._read()
+        return self._missed
+
     def close(self) -> None:
         """Watch no host any more, and forget all connections."""
         if self._polling is not None:
@@ -85,12 +91,14 @@ class ProgramConnections:
         self._sockets = {}
         self._directions = {}
         self._opened = {}
+        self._missed = MissedAddresses()
         self._polling = None
 
     def add(self, packet: bytes, *, is_outgoing: bool, host: str = "") -> None:
         """Take one packet of IPv4 that was seen on a host."""
+        self._missed.add(packet, is_outgoing=is_outgoing)
         segment = packet[(packet[0] & 0x0F) * 4 : int.from_bytes(packet[2:4]) or None]
-        if len(segment) < 20 or packet[9] != socket.IPPROTO_TCP:
+        if len(segment) < 20 or packet[9] != socket.IPPROTO_TCP or packet[16] == LOOPBACK_NETWORK:
             return
         ends = packet[12:16] + segment[:2], packet[16:20] + segment[2:4]
         number, header_words, flags = struct.unpack_from(">4xI4xBB", segment)

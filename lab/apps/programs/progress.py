@@ -13,6 +13,7 @@ from checkers.programs.keys import keys_text, possible_keys, printing_times_by_k
 from checkers.programs.observations import ConsumerStop, GroupState, TopicReading
 from checkers.programs.pending import may_be_pending
 from checkers.programs.stored_keys import StoredKeys
+from lab.apps.programs.dead_letters import note_dead_letters
 from lab.apps.programs.handling import await_handling
 from lab.apps.programs.messages import READ_S
 from lab.apps.programs.program import Program
@@ -187,9 +188,11 @@ class Progress:
             missing = unhandled_keys(share.keys, share.consumers)
             at_start = set(skipped_at_start(missing, share.printing_times(times_ns), share.consumers))
             awaited = so_far.keys_to_handle(missing if with_pending else standing.given_up(at_start), producer)
-            if left := await_handling(awaited, share.consumers, min(TOLD_AFTER_S, timeout_s)):
+            if left := self.without_dead_letters(
+                await_handling(awaited, share.consumers, min(TOLD_AFTER_S, timeout_s))
+            ):
                 self.show.line(f"waiting for {keys_text(left)} to be handled, until none is for up to {timeout_s:g} s")
-                if left := await_handling(left, share.consumers, timeout_s, renews=True):
+                if left := self.without_dead_letters(await_handling(left, share.consumers, timeout_s, renews=True)):
                     return left
         return []
 
@@ -215,10 +218,15 @@ class Progress:
             times_ns = printing_times_by_key(self.acknowledged_ns())
             later = [key for key in share.keys if times_ns.get(key, 0) > stop.t_ns]
             if not dropped or len(unhandled_keys(later, share.consumers)) < len(later):
-                return await_handling(dropped, share.consumers, TOLD_AFTER_S, renews=True)
+                return self.without_dead_letters(await_handling(dropped, share.consumers, TOLD_AFTER_S, renews=True))
             tell()
             time.sleep(POLL_S)
         return []
+
+    def without_dead_letters(self, missing: Sequence[str]) -> list[str]:
+        """Record which of these unhandled keys are dead letters, and return the others."""
+        dead = {key for seen in note_dead_letters(self.cluster, self.topic, self.key, missing) for key in seen.keys}
+        return [key for key in missing if key not in dead]
 
     def reading(self) -> TopicReading:
         """Return how often, and where, the topic has the acknowledged keys now."""

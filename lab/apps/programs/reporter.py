@@ -7,8 +7,13 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
+from checkers.declarations.check_names import CheckCode
 from checkers.document.blocks import Section
 from checkers.document.markdown import to_markdown
+from checkers.programs.lost_keys import loss_notes
+from checkers.programs.result import NOT_TRIED, ProgramsResult, parse_programs_result
 from checkers.results.reasons import SentenceKind
 from checkers.results.remarks import Remark, is_remarked
 from checkers.results.summary import Summary
@@ -81,7 +86,10 @@ class Reporter:
         advice = (f"try: {command}" for command in summary.advice)
         self._judged_remarks = summary.remarks
         reasons = (text for text in summary.why[1:] if not is_remarked(text, summary.remarks))
-        sentences = dict.fromkeys((*summary.why[:1], *reasons, *(remark.text for remark in summary.remarks)))
+        findings = [] if verdict else [one.text for one in programs_result(verdict).findings if one.kind != NOT_TRIED]
+        known = [*summary.why[:1], *reasons]
+        further = (line for text in findings for line in text.splitlines() if not any(line in one for one in known))
+        sentences = dict.fromkeys((*known, *further, *(remark.text for remark in summary.remarks)))
         lines = [f"verdict: {summary.verdict}", *sentences, *summary.edits, *advice, f"report: {self.report}"]
         self.verdict_text = visible("\n".join(lines))
 
@@ -94,9 +102,11 @@ class Reporter:
         recording = self._recording
         times_ns = recording.key_times_ns()
         all_ns = recording.acknowledged_ns()
-        return render_loss(
-            topic, lost, checked, times_ns, recording.faults, recording.start_ns, self._judgement, all_ns
-        )
+        seen = recording.so_far()
+        producers = seen.programs(program.name for program in recording.programs_with_lost_keys())
+        notes = [note.text for one in producers for note in loss_notes(seen, one, one.acknowledged.counts, set(lost))]
+        causes = [*notes, *(line for line in self._judgement if line not in notes)]
+        return render_loss(topic, lost, checked, times_ns, recording.faults, recording.start_ns, causes, all_ns)
 
     def text(self, topics: Sequence[str], *, brief: bool, keeps_folder: bool) -> str:
         """Return the explanation of a failed test, for `Cluster.story`: the verdict, the faults, and the programs' last
@@ -129,6 +139,8 @@ class Reporter:
             last = [masked_text(line, self._recording.secrets) for line in program.output.splitlines()[-LAST_LINES:]]
             lines += [f"last output of {program.name}:", *(f"  {line}" for line in last or ["nothing"])]
         lines += dict.fromkeys(filter(None, (database.problem for database in self._recording.databases.values())))
+        if not all(program.times or program.handled_ns for program in self._recording.programs):
+            lines += self._recording.ask_missed_addresses() if self._recording.in_python else ()
         return [*lines, f"logs of all nodes: {self._folder.path}"]
 
     def _write_report(self, *, has_loss: bool) -> None:
@@ -164,6 +176,12 @@ class Reporter:
         causes = [text for text in reasons if not is_remarked(text, summary.remarks)]
         advice = [f"try: {command}" for command in summary.advice]
         self._judgement = [*causes, *summary.edits, f"report: {self.report}", *advice]
+
+
+def programs_result(verdict: Verdict) -> ProgramsResult:
+    """Return what a verdict says about users' programs, as its verdict.json has it."""
+    details = (record.details for record in verdict.records if record.checker == CheckCode.PROGRAMS_GO_ON)
+    return parse_programs_result(msgspec.to_builtins(next(details, {}), str_keys=True))
 
 
 # --- Has the checkers judge a cluster that had only users' programs, and write the same page as for a run of the lab.

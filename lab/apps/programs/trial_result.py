@@ -9,6 +9,7 @@ from checkers.programs.faults import FaultTimes
 from checkers.programs.recording import Recording
 from checkers.programs.result import FlowFigures, ProgramFinding
 from checkers.results.verdict import Verdict
+from lab.apps.programs.addresses import Addresses
 from lab.apps.programs.database import Query
 
 OF_OTHER_CHECKS: Final = "other-checks"
@@ -36,6 +37,8 @@ class Application:
     handled_queries: Sequence[Query] = ()  # in place of `handled`: one for all consumers, or one for each
     env: Mapping[str, str] = field(default_factory=dict, repr=False)  # for all programs; the values are secrets
     judges_interruption: bool = False  # Ctrl-C and SIGTERM end the trial with a verdict, and are not passed on
+    request: Sequence[str] | None = None  # makes the command send; `acknowledged` then matches its output
+    addresses: Addresses = field(default_factory=Addresses)
 
     @property
     def reports_handled(self) -> bool:

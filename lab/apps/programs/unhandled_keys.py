@@ -1,7 +1,7 @@
 """Answers `Cluster.unhandled`: waits for the keys that a test names, and explains those that stay unhandled."""
 
 import contextlib
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -11,8 +11,10 @@ from checkers.programs.judge import given_keys_finding
 from checkers.programs.key_marks import given_keys_drops
 from checkers.programs.keys import REPEATS_MAX
 from checkers.programs.observations import Awaited, ConsumerStop, Pending
+from checkers.programs.outages import OUTAGE_ADVICE, dead_letter_text, keys_in_outages, outage_text
 from checkers.programs.result import NEVER_HANDLED, STILL_PENDING
 from checkers.programs.stops import missed_stop_text
+from lab.apps.programs.dead_letters import note_dead_letters
 from lab.apps.programs.handling import await_handling, await_shared_keys, ended_wait
 from lab.apps.programs.loss_explanation import render_unhandled
 from lab.apps.programs.message_keys import count_keys
@@ -22,7 +24,11 @@ from lab.errors import LabError, UnprovenError
 
 
 def await_keys_of_test(
-    cluster: ProgramCluster, keys: Iterable[object], programs: Sequence[Program], timeout_s: float
+    cluster: ProgramCluster,
+    keys: Iterable[object],
+    programs: Sequence[Program],
+    timeout_s: float,
+    key_patterns: Mapping[str, str | None],
 ) -> tuple[list[str], str]:
     """Wait until the programs have handled the keys that a test names; return those that stay unhandled, and their
     explanation.
@@ -56,6 +62,10 @@ def await_keys_of_test(
     times_ns = recording.key_times_ns()
     rendered = render_unhandled(missing, len(expected), waited_for, times_ns, recording.faults, recording.start_ns)
     lines = rendered.split("\n")
+    dead = [
+        seen for topic in cluster.topics for seen in note_dead_letters(cluster, topic, key_patterns.get(topic), missing)
+    ]
+    lines[1:1] = dict.fromkeys(dead_letter_text(seen.queue, seen.keys) for seen in dead)
     answers = _pending_answers(cluster)
     wait = ended_wait(Awaited.GIVEN_KEYS, programs, timeout_s, keys=expected)
     for observation in (*(replace(answer, t_ns=wait.t_ns) for answer in answers), wait):
@@ -65,6 +75,10 @@ def await_keys_of_test(
         return missing, "\n".join([*lines, "The brokers may still deliver them, so a longer timeout may help."])
     if finding is not None and finding.kind == NEVER_HANDLED:  # before the faults, since pytest shows only a few lines
         lines[1:1] = map(drop_text, given_keys_drops(recording.so_far(), names, missing, recording.sent_ns))
+        met = set(keys_in_outages(recording.faults, times_ns, recording.so_far().programs(names)))
+        met.difference_update(*(seen.keys for seen in dead))
+        if given_up := [key for key in missing if key in met]:
+            return missing, "\n".join([lines[0], outage_text(given_up), OUTAGE_ADVICE, *lines[1:]])
     return missing, "\n".join([*lines, *handling_advice(cluster, programs, missing, expected)])
 
 

@@ -68,13 +68,26 @@ class Destinations:
         with socket.socket(fileno=_copy_of_descriptor(call)) as connection:
             if connection.type != socket.SOCK_STREAM:
                 return None
-            peer = connection.getpeername()
+            own, peer = connection.getsockname(), connection.getpeername()
         if not peer:
             return Destination(Sink.PIPE, link)
         if not isinstance(peer, tuple):
             return Destination(Sink.PEER, os.fsencode(peer).decode(errors="replace").replace("\0", "@"))
         address = peer[0].removeprefix("::ffff:")
-        return Destination(Sink.CLUSTER if address in self._servers else Sink.PEER, f"{address}:{peer[1]}")
+        is_cluster = address in self._servers
+        if address.startswith("127.") or address == "::1":
+            ends = _tcp_ports(call.thread)
+            if (own[1], 0) in ends:  # it answers a request, as a service does
+                return None
+            is_cluster = ends.isdisjoint([(peer[1], 0), (peer[1], own[1])])  # the host has redirected it
+        return Destination(Sink.CLUSTER if is_cluster else Sink.PEER, f"{address}:{peer[1]}")
+
+
+def _tcp_ports(thread: int) -> set[tuple[int, int]]:
+    """Return the local and the remote port of each TCP socket on a thread's host; 0 for a listener. Raises OSError."""
+    tables = [table for name in ("tcp", "tcp6") if (table := Path(f"/proc/{thread}/net", name)).exists()]
+    rows = (line.split() for table in tables for line in table.read_text().splitlines()[1:])
+    return {(int(row[1][-4:], 16), int(row[2][-4:], 16)) for row in rows}
 
 
 def files_open_for_writing(thread: int) -> list[Destination]:

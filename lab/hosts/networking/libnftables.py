@@ -1,6 +1,6 @@
 """Runs commands in the language of nft(8) through libnftables, for the rules that mark or redirect packets.
 
-Only slow links and the published ports of containers need that system library.
+Only slow links, the published ports of containers and the usual addresses of programs need that system library.
 """
 
 import ctypes
@@ -16,7 +16,7 @@ def load_library() -> ctypes.CDLL:
     try:
         return ctypes.CDLL("libnftables.so.1")
     except OSError:
-        users = "the fault line, latencies between zones and published ports"
+        users = "the fault line, latencies between zones, published ports and addresses on localhost"
         raise NftError(f"{users} need libnftables.so.1; {remedies.install('libnftables1')}") from None
 
 

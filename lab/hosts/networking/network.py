@@ -21,6 +21,7 @@ from lab.hosts.networking.links import LabLinks
 from lab.hosts.networking.nft_listing import FilterRule, filter_rules
 from lab.hosts.networking.port_probe import listening_ports
 from lab.hosts.networking.reachability import ReachabilityProber
+from lab.hosts.networking.usual_addresses import TABLE as USUAL_ADDRESSES_TABLE
 from lab.hosts.privileges import remedies
 from nemesis.network.nft import (
     DESTINATION,
@@ -167,7 +168,9 @@ class LabNetwork:
         at_begin = self._fault_tables()  # a fault may begin or end during the listing
 
         def is_ignored(table: str) -> bool:
-            return fd == self._hosts.switch_fd and (table in at_begin or table in self._fault_tables())
+            if fd != self._hosts.switch_fd:
+                return table == USUAL_ADDRESSES_TABLE  # it follows the nodes, and drops nothing
+            return table in at_begin or table in self._fault_tables()
 
         try:
             return filter_rules(nft, is_ignored) if nft else []

@@ -9,6 +9,7 @@ from typing import Final
 
 from lab.infrastructure import Hosts
 
+ESTABLISHED: Final = "01"
 LISTENING: Final = "0A"
 
 Address = tuple[str, int]

@@ -29,6 +29,7 @@ from nodes.commands.process_records import HOST_INIT, ProcessRecord, start_time,
 
 END_WAIT_S: Final = 5.0
 TEMPORARY: Final = Path("/tmp")  # RocketMQ's examples and the JVM ignore TMPDIR
+HOSTS_FILE: Final = Path("/etc/hosts")
 JVM_COUNTERS: Final = "hsperfdata"
 
 # Process 1 of a host. A shell that waits for a command also collects the exit status of orphans. `cat` ends with 0 only
@@ -73,6 +74,7 @@ class Machine:
         self, enter_network: Callable[[], None], folder: Path, covered: Mapping[Path, str], keep_open: Sequence[int]
     ) -> None:
         self.folder = folder
+        self._hosts_file: str | None = None  # as it was before `name_localhost`
         self._thread = ThreadPoolExecutor(max_workers=1, thread_name_prefix=f"host-{folder.name}")
         try:
             self._init = self.call(lambda: self._boot(enter_network, covered, keep_open))
@@ -94,6 +96,23 @@ class Machine:
         inner_ids = Path(f"/proc/{pid}/status").read_text(errors="replace").partition("\nNSpid:")[2].partition("\n")[0]
         record = ProcessRecord(program, int(inner_ids.split()[-1]), start_time(pid) or 0, list(argv), "")
         write_record(self.folder, record)
+
+    def name_localhost(self, names: Sequence[str]) -> None:
+        """Let these further names mean 127.0.0.1, in place of those of the last call. Raises OSError."""
+        own = self.folder / HOSTS_FILE.name
+        if self._hosts_file is None and names:
+            text = self.call(lambda: HOSTS_FILE.read_text(errors="replace"))
+            own.touch()
+            own.chmod(0o644)
+            self.call(lambda: mount(str(own), HOSTS_FILE, MS_BIND))
+            self._hosts_file = text
+        if self._hosts_file is not None:
+            taken = {name.lower() for name in names}
+            rows = (line.partition("#")[0].split() for line in self._hosts_file.splitlines())
+            kept = ([word for word in row if word.lower() not in taken] for row in rows)
+            lines = [" ".join(row) for row in (*kept, *(["127.0.0.1", name] for name in names)) if len(row) > 1]
+            if (text := "\n".join([*lines, ""])) != own.read_text():  # a running program may be reading it
+                own.write_text(text)
 
     def power_off(self) -> None:
         """Kill all processes of the host, without waiting for their end."""
@@ -176,6 +195,10 @@ class Machines:
     async def init_pid(self, host: str) -> int:
         """Return the id of a process whose PID and mount namespaces are the host's. Raises OSError."""
         return (await self._parent_thread.run(self._machine, host)).init_pid
+
+    async def name_localhost(self, host: str, names: Sequence[str]) -> None:
+        """See `Machine.name_localhost`."""
+        await self._parent_thread.run(lambda: self._machine(host).name_localhost(names))
 
     def start(
         self, host: str, node: str, argv: Sequence[str], popen: Callable[[], subprocess.Popen[bytes]]

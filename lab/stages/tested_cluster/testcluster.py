@@ -42,6 +42,7 @@ from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.levers.custom_levers import UserFaults
 from nemesis.levers.impairment import UNIMPAIRED, Impairment, render_deviations
+from nemesis.levers.network_levers import DatabasePorts
 from nemesis.world import LeverError, NodeState, Pair, World
 lazy from lab.stages.operations.members import Members
 
@@ -91,6 +92,7 @@ class TestCluster:
         self.at_close: list[Callable[[], Awaitable[None]]] = []  # end other programs on the cluster's hosts
         self.consumer_restarts: list[Callable[[], Awaitable[None]]] = []  # each restarts some of the consumers
         self.user_faults: UserFaults | None = None
+        self.database: DatabasePorts | None = None  # the ports of this machine that users' programs reach
         self.client_pids: Callable[[], Mapping[str, int]] = dict  # returns the pids by client host; at first none
 
         # Parts that observe and operate the nodes; None where the system lacks the ability
@@ -210,6 +212,7 @@ class TestCluster:
             user_faults=self.user_faults,
             files=infrastructure.files,
             topics=self._topics,
+            database=self.database,
         )
 
     def _zone_links(self) -> dict[Pair, Impairment]:

@@ -14,6 +14,16 @@ ANY_PROGRAM: Final = "A program "
 
 
 @dataclass(frozen=True, slots=True)
+class Entrance:
+    """A vendor's default port for clients. On the programs' hosts, localhost leads from it to the running nodes of a
+    ``role``, by default the brokers."""
+
+    port: int
+    role: str = ""
+    only_leader: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class ProgramGuide:
     """What a user's program and the reader of its result must know about a cluster."""
 
@@ -34,6 +44,8 @@ class ProgramGuide:
     send_pattern: str = ""
     """A regular expression for the bytes of a request that stores a message or other data, and is no commit. Such a
     request may be a consumer's work."""
+    entrances: Sequence[Entrance] = ()
+    """The usual ports, the main one first. Without any, it is the port at which the brokers listen."""
 
 
 @dataclass(frozen=True, slots=True)

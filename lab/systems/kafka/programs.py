@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from lab.plan.settings.declared import Scope
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, ProgramGuide
 from lab.systems.kafka.settings import DECLARED
 from lab.systems.system_files.api import Settings
 
@@ -29,6 +29,7 @@ FLEXIBLE_FROM: Final = {
 """From these versions on, a header ends with tagged fields, and the length of a string is a varint of one more."""
 TOPIC_IDS_FROM: Final = 13  # of Produce, which has no names then
 SEND: Final = r"(?s)\A.{4}\x00\x00\x00[\x03-\x20]"  # a length, the key of Produce, and its version
+ENTRANCES: Final = (Entrance(9092),)
 LATE: Final = "commit each offset only after the handling"
 EARLY: Final = "let a new group start at the oldest offset"
 OF_LIBRARIES: Final = {
@@ -68,7 +69,14 @@ def guide(options: Mapping[str, Any], changed_settings: dict[str, str]) -> Progr
             f"username={user} password={password};",
         }
     return ProgramGuide(
-        environment, "each delivery report, with acks=all", LATE, ("acks",), changed_settings, EARLY, send_pattern=SEND
+        environment,
+        "each delivery report, with acks=all",
+        LATE,
+        ("acks",),
+        changed_settings,
+        EARLY,
+        send_pattern=SEND,
+        entrances=ENTRANCES,
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import quote
 
-from lab.systems.interface.programs import Habit, MessageFilter, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, MessageFilter, ProgramGuide
 
 CREATE_STREAM: Final = re.compile(r"\$JS\.API\.STREAM\.(?:CREATE|UPDATE)\.(.+)")
 CREATE_CONSUMER: Final = re.compile(r"\$JS\.API\.CONSUMER\.(?:DURABLE\.)?CREATE\.([^.]+)")
@@ -20,6 +20,7 @@ NO_ACKS: Final = re.compile(rb'"ack_policy": ?"none"')
 CONSUMER_ANSWER: Final = re.compile(rb'{"type": ?"io\.nats\.jetstream\.api\.v1\.consumer_(?:create|info)_response".*')
 SEND: Final = r"(?m)^H?PUB (?!\$JS\.|_INBOX\.)"
 EARLY: Final = "use a JetStream consumer with the deliver policy all"
+ENTRANCES: Final = (Entrance(4222),)
 LATE: Final = "use a durable JetStream consumer, and call ack() after the handling"
 
 
@@ -30,7 +31,13 @@ def guide(addresses: Sequence[str], login: Mapping[str, str], changed_settings: 
     environment |= {f"NATS_{name.upper()}": value for name, value in login.items()}
     waits_for = "the answer to a JetStream publish, in a stream like the lab's"
     return ProgramGuide(
-        environment, waits_for, LATE, changed_settings=changed_settings, early_start=EARLY, send_pattern=SEND
+        environment,
+        waits_for,
+        LATE,
+        changed_settings=changed_settings,
+        early_start=EARLY,
+        send_pattern=SEND,
+        entrances=ENTRANCES,
     )
 
 

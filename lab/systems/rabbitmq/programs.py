@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 from urllib.parse import unquote, urlsplit
 
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, ProgramGuide
 
 GREETING: Final = b"AMQP\x00\x00\x09\x01"
 GREETING_BYTES: Final = 1000  # the client's properties end within them
@@ -36,6 +36,7 @@ READER_TAG: Final = "brokerlab-reader-"  # begins the tags of the lab's own read
 CONSUMED: Final = "the queue has had consumers, which remove its messages"
 UNROUTED: Final = "and none was seen to route that to this queue; RabbitMQ drops what it cannot route"
 SEND: Final = r"(?s)\x01.{6}\x00\x3c\x00\x28"  # the frame of basic.publish
+ENTRANCES: Final = (Entrance(5672),)
 LATE: Final = "acknowledge each message after its handling"
 OF_LIBRARIES: Final = {
     b"py-amqp": f"{LATE} (in Celery, set task_acks_late=True)",
@@ -59,7 +60,9 @@ def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide
         "SPRING_RABBITMQ_VIRTUAL_HOST": unquote(first.path[1:]) or "/",
     }
     waits_for = "publisher confirms of persistent messages, in a queue like the lab's"
-    return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings, send_pattern=SEND)
+    return ProgramGuide(
+        environment, waits_for, LATE, changed_settings=changed_settings, send_pattern=SEND, entrances=ENTRANCES
+    )
 
 
 def _has_automatic_acknowledgement(fields: io.BytesIO, *, is_consume: bool) -> bool:

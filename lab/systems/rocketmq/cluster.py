@@ -50,7 +50,7 @@ lazy from lab.systems.rocketmq.clients.grpc.host_clients import GrpcClients
 lazy from lab.systems.rocketmq.clients.host_clients import OwnClients
 lazy from lab.systems.rocketmq.clients.java.host_clients import java_clients
 lazy from lab.systems.rocketmq.clients.pop.own_library import PopClients
-lazy from lab.systems.rocketmq.program_habits import SEND_PATTERN, habits
+lazy from lab.systems.rocketmq.program_habits import ENTRANCES, SEND_PATTERN, habits
 lazy from lab.systems.rocketmq.proxies import prepare_proxy
 
 POLL_S: Final = 0.02
@@ -231,6 +231,7 @@ class RocketMQ:
         return ProgramGuide(
             {"ROCKETMQ_NAME_SERVER": ";".join(self.nodes.name_servers)},
             send_pattern=SEND_PATTERN,
+            entrances=ENTRANCES,
             late_acknowledgement="report success to the library only after the handling",
             changed_settings={name: value.text for name, value in deviations.items()},
             tools={"mqadmin": self.nodes.admin_command()},

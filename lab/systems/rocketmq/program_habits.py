@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any, Final
 
-from lab.systems.interface.programs import Habit, MessageFilter
+from lab.plan.topology import NAMESRV, NAMESRV_PORT, PROXY, PROXY_PORT
+from lab.systems.interface.programs import Entrance, Habit, MessageFilter
 from nodes.broker.filters.sql92 import compile_condition
 from nodes.broker.filters.subscription import SQL92, parse_tags
 from nodes.client.pull_protocol import SYS_SUBSCRIPTION
@@ -15,6 +16,7 @@ from nodes.remoting.command import Command
 from nodes.remoting.frame import FrameDecoder, FrameError
 
 SENDS: Final = (RequestCode.SEND_MESSAGE, RequestCode.SEND_MESSAGE_V2, RequestCode.SEND_BATCH_MESSAGE)
+ENTRANCES: Final = (Entrance(NAMESRV_PORT, NAMESRV), Entrance(PROXY_PORT, PROXY))
 SEND_PATTERN: Final = r'(?s)"code": ?(?:10|310|320)\b|\A.{4}\x01.{3}(?:\x00\x0a|\x01[\x36\x40])'
 """The codes of the three requests that send messages, in a header of JSON or a binary one."""
 PULLS: Final = (RequestCode.PULL_MESSAGE, RequestCode.LITE_PULL_MESSAGE)

@@ -77,11 +77,11 @@ class Topics:
         return extents
 
     async def names(self) -> list[str]:
-        """Return the topics of applications, without those of the system. Raises TopicUnreadError."""
+        """Return the topics of applications, and their dead-letter queues. Raises TopicUnreadError."""
         system = {topic for group in self._topology.groups for topic in system_topics(CLUSTER, group.name)}
         async with self._client(TopicUnreadError) as client:
             topics = await AdminClient(client).topics()
-        return [topic for topic in topics if topic not in system and not topic.startswith("%")]
+        return [topic for topic in topics if topic not in system and (topic[0] != "%" or topic.startswith("%DLQ%"))]
 
     async def pending(self, topic: str) -> list[PendingMessages]:
         """Return what each consumer group of a topic may still get. Raises TopicUnreadError."""

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 from urllib.parse import quote
 
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import Entrance, Habit, ProgramGuide
 
 LENGTH: Final = re.compile(rb"[*$]([0-9]{1,10})\r\n")
 WRITES: Final = (b"XADD", b"LPUSH", b"RPUSH", b"ZADD", b"EVAL", b"EVALSHA", b"FCALL")
@@ -25,6 +25,7 @@ SEND: Final = (
 )
 """The commands that store data, unless their key is one in which Celery or RQ keeps track of its jobs."""
 EARLY: Final = "read a stream from the id 0, and not from $"
+ENTRANCES: Final = (Entrance(6379, only_leader=True), Entrance(26379, "sentinel"))
 LATE_FROM_LIST: Final = "take jobs with BLMOVE, call LREM after the handling, and return the jobs of dead workers"
 LATE_FROM_STREAM: Final = (
     "read with XREADGROUP, call XACK after the handling, and claim pending entries with XAUTOCLAIM"
@@ -48,7 +49,14 @@ def guide(
         environment |= dict.fromkeys(("SENTINEL_MASTER", "SPRING_DATA_REDIS_SENTINEL_MASTER"), master_name)
     waits_for = "the answer to each write, and calls WAIT for the replicas as that client does"
     return ProgramGuide(
-        environment, waits_for, LATE, ("wait", "noack", "maxlen"), changed_settings, EARLY, send_pattern=SEND
+        environment,
+        waits_for,
+        LATE,
+        ("wait", "noack", "maxlen"),
+        changed_settings,
+        EARLY,
+        send_pattern=SEND,
+        entrances=ENTRANCES,
     )
 
 

@@ -105,6 +105,7 @@ def test_unknown_names_are_refused_before_the_run(text: str, message: str) -> No
 
 def test_destroy_and_promote_last_and_the_others_heal() -> None:
     words = {"partition": "halves", "block": "brokers,port=9092", "idle": "", "alter": "limit", "deploy": "roll"}
+    words["disconnect"] = "database"
     lasting = [kind for kind in KINDS if parse(f"{kind}:{words.get(kind, 'one')}").permanent]
     assert lasting == [
         "destroy",

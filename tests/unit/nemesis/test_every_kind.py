@@ -25,6 +25,7 @@ WITHOUT_FAKE_LEVER = {
     "alter",
     "deploy",
     "idle",
+    "disconnect",
     "command",
 }
 """The kinds whose levers `FakeWorld` lacks. Each has tests of its own."""

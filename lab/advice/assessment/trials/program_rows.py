@@ -8,6 +8,7 @@ import msgspec
 
 from checkers.programs.keys import keys_text
 from checkers.programs.result import (
+    DEAD_LETTERS,
     RESTARTED,
     STANDBY_CONSUMER,
     UNPROVEN,
@@ -143,7 +144,7 @@ def _leaves_doubt(finding: ProgramFinding) -> bool:
 def _setup_notes(event: Event, trial: TrialResult, reasons: Sequence[str]) -> Iterator[str]:
     """Yield sentences about what the lab did to the user's programs beyond the event, and what it did not put at risk.
     Those that are among the `reasons` of the result are not repeated."""
-    kinds = (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER)
+    kinds = (RESTARTED, NOTHING_AT_RISK, STANDBY_CONSUMER, DEAD_LETTERS)
     remarks = (finding.text for finding in trial.findings if finding.kind in kinds)
     yield from (text for text in remarks if text not in reasons)
     if spared := [fault.spec for fault in trial.faults if fault.id in OF_SPARED_NODES]:

@@ -168,6 +168,9 @@ def _lab_try_arguments(application: Application) -> Iterator[str]:
     options: list[tuple[str, str | None]] = [
         ("--topic", application.topic),
         ("--acknowledged", application.acknowledged),
+        ("--request", shlex.join(application.request or ())),
+        *(("--reach", str(port)) for port in application.addresses.reached),
+        *(("--alias", str(alias)) for alias in application.addresses.aliases),
         ("--handled", application.handled),
         ("--key", application.key),
         ("--resume-within", f"{1000 * application.resume_s:.0f}ms" if application.resume_s else None),

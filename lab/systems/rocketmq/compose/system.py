@@ -21,7 +21,7 @@ from lab.systems.rocketmq.compose.calls import Calls, calls_with
 from lab.systems.rocketmq.compose.client import CONFIG, READ_BATCH, Client, queue_of
 from lab.systems.rocketmq.compose.definitions import BROKER, CONTROLLER, NAME_SERVER, first_access_key
 from lab.systems.rocketmq.compose.guarantee import election_s, promise_of
-from lab.systems.rocketmq.program_habits import SEND_PATTERN, habits
+from lab.systems.rocketmq.program_habits import ENTRANCES, SEND_PATTERN, habits
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Promise, Role, Settings, Status
 from nodes.client.results import CommandFailed
 from nodes.remoting.codes import RequestCode
@@ -139,7 +139,7 @@ class System:
         if key := self._access_key:
             for prefix in ("ROCKETMQ", "ROCKETMQ_PRODUCER", "ROCKETMQ_CONSUMER"):
                 environment |= {f"{prefix}_ACCESS_KEY": key.name, f"{prefix}_SECRET_KEY": key.secret}
-        return ProgramGuide(environment, send_pattern=SEND_PATTERN)
+        return ProgramGuide(environment, send_pattern=SEND_PATTERN, entrances=ENTRANCES)
 
     async def client(self, nodes: Sequence[Node]) -> Client:
         """Return a client that finds the brokers through the name servers, as an application does."""

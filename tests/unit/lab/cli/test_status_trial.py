@@ -63,11 +63,8 @@ def test_no_second_trial_repeats_the_first_or_replaces_what_the_user_has_chosen(
     assert status_plan(options, event) is None
 
 
-def test_the_rows_of_the_first_trial_are_not_looked_for_in_the_second():
-    rows = ["1", "2"]
-    alone = producer_alone(Application(("true",), None, "t", acknowledged_query=lambda: rows, once=("stored",)))
-    rows.append("3")
-    assert (alone.acknowledged_query(), alone.once) == (["3"], ())
+def test_the_second_trial_allows_duplicates():
+    assert producer_alone(Application(("true",), "(.+)", "t", once=("stored",))).once == ()
 
 
 AWAY, KILL = (fault_observation(fault(2, 3, name)) for name in (FOLLOWERS_AWAY, LONE_LEADER))

@@ -29,6 +29,7 @@ class FakeCluster:
     def __init__(self, folder):
         self.folder = folder
         self.plan = Plan()
+        self.hosts = None
         self.clock = MACHINE_CLOCK
         self.fake = FakeWorld()
         self.fake.world = replace(self.fake.world, patience=ProofTimeouts())

@@ -98,3 +98,12 @@ def test_old_rows_and_other_texts_are_no_handled_keys(answers, words):
     database.confirm()
     with pytest.raises(UnprovenError, match=words):
         database.refuse_foreign_rows(acknowledged_ns)
+
+
+def test_old_rows_do_not_count_and_their_keys_cannot_be_used_again():
+    database = Database(lambda: ["1", "2", "3"], "billing", old=["1", "2"])
+    database.confirm()
+    assert list(database.keys) == ["3"]
+    database.refuse_foreign_rows({"3": 0})
+    with pytest.raises(UnprovenError, match=r"had keys before they were acknowledged \(2\)"):
+        database.refuse_foreign_rows({"2": 0, "3": 0})

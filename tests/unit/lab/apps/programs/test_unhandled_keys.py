@@ -41,6 +41,8 @@ def cluster():
     cluster_object.habits, cluster_object.reporter = lambda programs: {"receives": []}, SimpleNamespace()
     cluster_object.topics = ("orders",)
     cluster_object.losses = []
+    cluster_object._key_patterns = {}
+    cluster_object.messages = lambda topic, key: SimpleNamespace(keys_in_other_topics=lambda name, keys: {})
     cluster_object.pending = {}
     return cluster_object
 

@@ -29,6 +29,7 @@ from checkers.programs.recording import fault_observation
 from checkers.results.risk import Hit
 from lab.apps.background.trial import checked_trial
 from lab.apps.program_faults.fault_names import FURTHER_FAILOVER, LOST_ANSWERS, PRODUCER_CRASH, PRODUCER_CUT, SENDS_FAIL
+from lab.apps.programs.addresses import Addresses
 from lab.apps.programs.trial_result import Application
 from lab.apps.programs.trial_start import chooses_topic_settings
 from lab.cli.trial_commands import untried_with_commands
@@ -54,7 +55,7 @@ def planned(settings=(), time_limit=None, event=None, **demands):
 
 
 def untried(scope, *observations, options=(), flow=FLOW):
-    found = untried_with_commands(scope, options, ["./app"], recording(*observations), flow, ProgramGuide())
+    found = untried_with_commands(scope, options, ["./app"], {}, recording(*observations), flow, ProgramGuide())
     return {one.omission: one for one in found}
 
 
@@ -314,3 +315,12 @@ def test_a_consumer_of_rabbitmq_meets_the_limit_of_deliveries(settings, handled,
     scope = planned_trial(None, RunOptions(system="rabbitmq", settings=settings), application)[2]
     assert scope.checked.settings["topic.x-delivery-limit"] == limit
     assert chooses_topic_settings(scope.checked.plan) is bool(settings)
+
+
+def test_the_database_is_taken_away_only_if_it_is_reached_and_while_messages_wait():
+    def faults(**demands):
+        return {step["kind"]: step for step in planned(consumers=[["true"]], handled="(.+)", **demands)[0]["fault"]}
+
+    assert "disconnect:database" not in faults()
+    steps = faults(addresses=Addresses((5432,)))
+    assert steps["disconnect:database"]["during"] == steps["pause:consumers"]["id"]

@@ -41,6 +41,7 @@ class Program:
     output = "sent 1\nsent 2"
     pid = 0
     was_stopped = False
+    requests = None
 
     def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name="", restarts=None):
         self.restarts = restarts
@@ -98,6 +99,12 @@ class Program:
     def stop(self, grace_s=0):
         self.was_stopped = not self.ended
         self.ends = min(self.ends, self.clock.now)
+
+    def end_requests(self):
+        pass
+
+    def failure_at_start(self):
+        return f"{self.name} exited with code {self.code} at its start" if self.ended and self.code else ""
 
     def pattern_doubts(self):
         return []
@@ -169,7 +176,7 @@ class Cluster:
         self.sends = sends
         self.pending = {"groups": []}
 
-    def open(self, plan, topics, out):
+    def open(self, plan, topics, out, addresses):
         self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
         self.opened.append((self.plan.load.topic, topics))
         meta = {"format": 1, "not_applicable": {}, "claims": {}, "groups": {"p": {"nodes": ["a"], "copies": 1}}}
@@ -182,7 +189,7 @@ class Cluster:
         self.report = folder.report
         return nullcontext(self)
 
-    def spawn(self, name, host="client-1", acknowledged=None, handled=None, supervision=None, env=None):
+    def spawn(self, name, host="client-1", acknowledged=None, handled=None, supervision=None, env=None, request=None):
         program = self.unstarted.pop(0)
         twins = sum(other.name.startswith(name) for other in self.recording.programs)
         program.name = program.name or name + "2" * twins
@@ -200,7 +207,9 @@ class Cluster:
     @typed_ask
     def ask(self, command):
         if command["do"] != "read":
-            return {"pending": self.pending, "memberships": {}, "other-topics": {"names": []}}[command["do"]]
+            return {"pending": self.pending, "memberships": {}, "missed": {}, "other-topics": {"names": []}}[
+                command["do"]
+            ]
         keys = [key for key in self.programs[-1].acknowledged if key not in self.missing]
         stored = [
             ("p" if self.is_passed else f"p{key}", 10 * int(key) + copy, key.encode(), [], None)
