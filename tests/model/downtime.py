@@ -45,9 +45,15 @@ def wrong_downtimes(truth, answer):
             down = [period for period in down if _was_tried(record, period)]
         if truth.scenario.idle:
             down = [period for period in down if _was_tried(record, period)]
+        last_send_s = _last_send_s(record)
+        down = [
+            period
+            for period in down
+            if not _is_told_elsewhere(answer, row, "rto", period, _longest_under_load(truth, [period], last_send_s))
+        ]
         waits_s = TIMEOUT_S * len(truth.scenario.idle)  # of the sends that are under way when the load stops
         at_most_s = min(_longest(record, impaired, last_s), _longest_under_load(truth, impaired, last_s) + waits_s)
-        at_least_s = _longest_under_load(truth, down, _last_send_s(record))
+        at_least_s = _longest_under_load(truth, down, last_send_s)
         yield from _wrong_interval("downtime", row, row["rto"]["rto"], at_least_s, at_most_s)
         if row["rto"]["state"] == "none visible" and truth.loaded_s(begin_s - TIMEOUT_S, end_s + TIMEOUT_S) < STEP_S:
             yield "uptime in idle time", f"no outage beside {row['id']} ({row['title']}), which no send has met"
@@ -57,6 +63,18 @@ def wrong_downtimes(truth, answer):
             yield from _wrong_interval(
                 "outage of reads", row, row["consumer rto"]["rto"], 0, _longest(record, impaired, last_s)
             )
+
+
+def _is_told_elsewhere(answer, row, figure, period, length_s):
+    """Tell whether another fault may have begun a period, and has a `figure` that reaches its length. An outage belongs
+    to only one fault, and the record does not say to which of two."""
+    for other in answer.faults:
+        is_near = other["from"][0] <= period.begin_s + STANDSTILL_S and period.begin_s <= other["to"][1] + GRACE_S
+        if other is not row and is_near and other[figure] and other[figure]["certain"]:
+            upper = other[figure]["rto"][1]
+            if upper is None or upper >= length_s - TOLERANCE_S:
+                return True
+    return False
 
 
 def wrong_outages(truth, answer):
@@ -168,6 +186,7 @@ def wrong_standstills(truth, answer):
             possible += [period for period in later if truth.loaded_s(end_s, period.begin_s) <= recovered_s - end_s]
         certain = [p for p in possible if begin_s <= p.begin_s <= row["to"][0] - WAIT_S and p.length_s > WAIT_S]
         certain = [period for period in certain if not _is_backlog(truth, period)]
+        certain = [p for p in certain if not _is_told_elsewhere(answer, row, "consumer rto", p, _longest(record, [p]))]
         possible += [period for period in of_group if begin_s - usual_s <= period.begin_s <= recovered_s]
         at_most_s = max([_longest(record, possible, last_s), *(min(p.end_s, recovered_s) - begin_s for p in standstills
                                                        if p.begin_s < begin_s < p.end_s)])  # fmt: skip
