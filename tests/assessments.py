@@ -1,6 +1,6 @@
 """Made-up results of `lab assess`, for the tests of what shows them."""
 
-from dataclasses import replace
+from dataclasses import fields, replace
 from pathlib import Path
 
 from lab.advice.assessment.result import (
@@ -19,6 +19,20 @@ from lab.advice.config_parsing.configuration import Configuration, Location
 from lab.stages.results.spread import Difference, Spread
 from lab.systems.registry import product_named
 
+
+def row_with(row: Row, **changes) -> Row:
+    """Return a row with other values, each in the part of it that has such a field."""
+    for name in ("measured", "judgement", "policy"):
+        part = getattr(row, name)
+        own = {field.name: changes.pop(field.name) for field in fields(part) if field.name in changes}
+        changes[name] = replace(part, **own)
+    return replace(row, **changes)
+
+
+def made_row(*heading, **values) -> Row:
+    return row_with(Row(*heading), **values)
+
+
 ACKS = Change(
     "acks", "all", current="1", places=(Location(Path("conf/application.yml"), 14, "spring.kafka.producer.acks"),)
 )
@@ -28,7 +42,7 @@ FLUSH = Change(
     places=(Location(Path("conf/server.properties"), None, "log.flush.interval.messages"),),
     vendor="Kafka's manual recommends replication over separate power supplies instead.",
 )
-SAFE = Row(
+SAFE = made_row(
     "kill-consumer",
     "A consumer is killed",
     "valid",
@@ -42,7 +56,7 @@ SAFE = Row(
     promise="The consumer commits only what it has handled.",
     command="lab run assessment/plans/kill-consumer.toml",
 )
-LUCKY = replace(
+LUCKY = row_with(
     SAFE,
     event="kill-leader",
     title="The leader is killed",
@@ -53,7 +67,7 @@ LUCKY = replace(
     is_promised=False,
     promise="With acks=1 the leader acknowledges a message before another broker has it.",
 )
-LOSING = replace(
+LOSING = row_with(
     LUCKY,
     event="isolate-leader",
     title="The leader is cut off from the other nodes",
@@ -67,7 +81,7 @@ LOSING = replace(
     advice=Advice((ACKS,), is_confirmed=True),
     timeline=Timeline(((0.0, 15.0),), ((0.0, 12.2),), ((0.0, 9.4),), ((-9.0, 0.0),)),
 )
-UNSYNCED = replace(
+UNSYNCED = row_with(
     LOSING,
     event="power-all",
     title="All nodes lose power",
@@ -76,7 +90,7 @@ UNSYNCED = replace(
     advice=Advice((FLUSH,), is_confirmed=True),
 )
 UNTRIED = Row("disk-full", "The leader's disk is full", "not tried", "It needs root and loop devices.")
-UNDECIDED = replace(
+UNDECIDED = row_with(
     LUCKY, event="pause-leader", title="The leader hangs", verdict="unknown", reason="The machine stalled.", promise=""
 )
 COST = LatencyCost(
@@ -117,12 +131,12 @@ def exposure(system: str, run: str, **more) -> Exposure:
 
 
 def cured(row: Row) -> Row:
-    return replace(row, verdict="valid", reason="", lost=0, lost_age_s=None, is_promised=True, promise="", advice=None)
+    return row_with(row, verdict="valid", reason="", lost=0, lost_age_s=None, is_promised=True, promise="", advice=None)
 
 
 def advised() -> Candidate:
     """A candidate with every kind of row, and advice that makes one of them worse."""
-    stopped = replace(cured(LUCKY), producers_down_s=(30.0, None))
+    stopped = row_with(cured(LUCKY), producers_down_s=(30.0, None))
     return candidate(
         *(LUCKY, UNDECIDED, LOSING, UNSYNCED, UNTRIED, SAFE),
         changes=(ACKS, FLUSH),

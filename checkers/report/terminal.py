@@ -142,7 +142,7 @@ def extent_text(row: Mapping[str, Any] | None, words: Words) -> str:
         return ""
     downtime = downtime_of(row)
     is_late = "is_longest" not in row and row.get("began_after") == Onset.HEALING
-    return ", ".join(filter(None, (downtime and downtime.label(words), onset_text(Onset.HEALING) * is_late)))
+    return ", ".join(filter(None, (downtime.label(words) if downtime else "", onset_text(Onset.HEALING) * is_late)))
 
 
 def further_outage_cells(verdict: Verdict) -> Iterator[tuple[str, str, str]]:

@@ -5,7 +5,6 @@ import json
 import re
 from collections.abc import Callable
 from concurrent.futures import Future
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,7 @@ from lab.batch.executors import LocalExecutor
 from lab.batch.forking_executor import ForkingExecutor
 from lab.cli.main import main
 from lab.stages.results.outcome import Fault, Outcome
-from tests.assessments import LOSING, SAFE, assessment, candidate
+from tests.assessments import LOSING, SAFE, assessment, candidate, row_with
 from tests.browser.conftest import Open
 from tests.browser.paper import PAPERS, within_sheet
 
@@ -27,7 +26,7 @@ pytestmark = pytest.mark.slow
 PHONE = {"width": 390, "height": 844}
 REMARKS = (Remark(RemarkKind.CAVEAT, "On all."), Remark(RemarkKind.CAVEAT, "On the downtime.", (Figure.DOWNTIME,)))
 KEPT = Outcome("valid", lost=0, acknowledged=4020, rto_s=(1, 2), faults=(Fault(title="kill"),), remarks=REMARKS)
-LOST = replace(KEPT, verdict="invalid", lost=1630, why=("1,630 messages are lost.",))
+LOST = row_with(KEPT, verdict="invalid", lost=1630, why=("1,630 messages are lost.",))
 both_results = pytest.mark.parametrize("outcome", [KEPT, LOST], ids=["passing", "failing"])
 
 Lab = Callable[[str, Outcome], str]

@@ -59,7 +59,7 @@ def wrong_statements_of_assessment(order, assessment, runs):
     for scenario, step in steps:
         yield from wrong_step(step, scenario, candidate)
     for scenario, rows in ((users, candidate.rows), *((scenario, step.rows) for scenario, step in steps)):
-        for row in (row for row in rows if row.is_applicable and not row.is_skipped):
+        for row in (row for row in rows if row.policy.is_applicable and not row.policy.is_skipped):
             truths = _truths(runs, row, scenario)
             wrong = [*wrong_row(row, scenario, truths), *wrong_advice_of_row(row, scenario, runs)]
             wrong += wrong_downtime_of_row(row, truths, order.downtime_s)
@@ -95,7 +95,7 @@ def wrong_step(step, scenario, candidate):
     first one needs no fsync if there are replicas."""
     sound = replace(scenario, defects=())
     is_first = step.goal is Goal.ONE_NODE
-    for event in (row.event for row in candidate.rows if row.lost and (row.event != "power-all") == is_first):
+    for event in (row.event for row in candidate.rows if row.measured.lost and (row.event != "power-all") == is_first):
         if could_lose(sound, event) and event not in step.unpromised:
             yield "step is not safe", f"{event} with {scenario.settings}"
     if step.stops_sends != (1 < scenario.shape.replicas == scenario.copies):
@@ -129,8 +129,8 @@ def wrong_row(row, scenario, truths):
         return
     possible = max(len(truth.having(LOST, UNHANDLED, EXPIRED)) for truth in truths)
     certain = max(len(truth.having_only(LOST)) * truth.can_be_read_back for truth in truths)
-    if not certain <= (row.lost or 0) <= possible:
-        yield "wrong loss in a row", f"{row.lost}, in truth {certain} to {possible}"
+    if not certain <= (row.measured.lost or 0) <= possible:
+        yield "wrong loss in a row", f"{row.measured.lost}, in truth {certain} to {possible}"
     if row.gate == "valid":
         yield from _wrong_green(row, scenario, truths)
     elif row.verdict == "invalid":
@@ -138,8 +138,10 @@ def wrong_row(row, scenario, truths):
             yield "false red row", row.reason
     elif row.gate == "unknown" and (reasons := [reason for truth in truths for reason in truth.why_invalid()]):
         yield "false unknown row", reasons[0]
-    if row.event == "restart" and (row.handover is Handover.DONE) not in {t.record.handovers > 0 for t in truths}:
-        yield "wrong handover", f"{row.handover}, in truth {truths[-1].record.handovers} handovers"
+    if row.event == "restart" and (row.measured.handover is Handover.DONE) not in {
+        t.record.handovers > 0 for t in truths
+    }:
+        yield "wrong handover", f"{row.measured.handover}, in truth {truths[-1].record.handovers} handovers"
 
 
 def _is_odd(truth):
@@ -153,8 +155,8 @@ def _why_worse(truth):
 
 
 def _wrong_green(row, scenario, truths):
-    if could_lose(scenario, row.event) and (row.is_promised or row.event in OF_HOSTS):
-        yield "green for an unsafe broker", f"promised: {row.is_promised}"
+    if could_lose(scenario, row.event) and (row.judgement.is_promised or row.event in OF_HOSTS):
+        yield "green for an unsafe broker", f"promised: {row.judgement.is_promised}"
     yield from (("green beside a worse run", reason) for truth in truths for reason in _why_worse(truth))
     if all(truth.met_only_empty_queues() for truth in truths):
         yield "green without a risk", "the queue was empty"
@@ -173,7 +175,11 @@ def wrong_downtime_of_row(row, truths, allowed_s):
     longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in truths)
     if row.gate == "valid" and longest_s > allowed_s + TOLERANCE_S:
         yield "downtime passes", f"{longest_s:.1f} s, and {allowed_s:g} s are allowed"
-    if row.exceeds_downtime and not row.stalls and all(truth.record.load.length_s < allowed_s for truth in truths):
+    if (
+        row.judgement.exceeds_downtime
+        and not row.measured.stalls
+        and all(truth.record.load.length_s < allowed_s for truth in truths)
+    ):
         yield "false downtime", f"no run lasted {allowed_s:g} s"
 
 
@@ -181,15 +187,18 @@ def wrong_samples_of_row(row, runs, allowed_s):
     """A row claims no more samples than its event has had. It passes --downtime only with two if the service stopped,
     and with five if that took more than half of the limit."""
     happened = sum(run.times for run in runs)
-    if row.downtime_samples > happened:
-        yield "invented samples", f"{row.downtime_samples}, and the event happened {happened} times"
+    if row.measured.downtime_samples > happened:
+        yield "invented samples", f"{row.measured.downtime_samples}, and the event happened {happened} times"
     own = [run.truth for run in runs if len(run.events) == 1]
     if allowed_s is None or row.result.gate != "valid" or not own:
         return
     longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in own) - TOLERANCE_S
     needed = 5 if longest_s > allowed_s / 2 else 2 if longest_s > 1 else 1
-    if row.downtime_samples < needed:
-        yield "too few samples", f"{row.downtime_samples} for {longest_s:.1f} s, and {allowed_s:g} s are allowed"
+    if row.measured.downtime_samples < needed:
+        yield (
+            "too few samples",
+            f"{row.measured.downtime_samples} for {longest_s:.1f} s, and {allowed_s:g} s are allowed",
+        )
 
 
 def wrong_advice_of_row(row, scenario, runs):
@@ -210,15 +219,17 @@ def wrong_advice_of_row(row, scenario, runs):
 
 def wrong_summary(assessment):
     """The verdict, the exit code, the headline and the JSON must be those of the worst row."""
-    rows = [row for row in assessment.rows if row.is_applicable]
-    has_loss = any(row.lost for row in rows)
-    if has_loss or any(row.verdict == "invalid" or row.exceeds_downtime for row in rows):
+    rows = [row for row in assessment.rows if row.policy.is_applicable]
+    has_loss = any(row.measured.lost for row in rows)
+    if has_loss or any(row.verdict == "invalid" or row.judgement.exceeds_downtime for row in rows):
         right = "invalid"
     else:
-        is_doubtful = any(row.verdict != "valid" or row.is_at_risk or row.has_endless_downtime for row in rows)
+        is_doubtful = any(
+            row.verdict != "valid" or row.measured.is_at_risk or row.measured.has_endless_downtime for row in rows
+        )
         right = "valid" if rows and not is_doubtful else "unknown"
     stated = (assessment.verdict, assessment.to_json()["verdict"], assessment.exit_code)
     if stated != (right, right, EXIT_CODES[right]):
         yield "wrong summary", f"{stated}, and the rows make it {right}"
     if ((ground := headline_facts(assessment).reason) is VerdictReason.LOSS) != has_loss:
-        yield "wrong headline", f"{ground.name} above rows that lose {[row.lost for row in rows]}"
+        yield "wrong headline", f"{ground.name} above rows that lose {[row.measured.lost for row in rows]}"

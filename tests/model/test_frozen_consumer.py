@@ -23,7 +23,7 @@ def row_and_record(scenario, folder):
 def test_a_sound_broker_passes_with_the_duplicates_of_the_freeze(tmp_path):
     row, record = row_and_record(SOUND, tmp_path)
     assert row.result is Result.PROMISED
-    assert row.redelivered == row.evidence.count == record.taken_over > 0
+    assert row.measured.redelivered == row.measured.evidence.count == record.taken_over > 0
 
 
 @pytest.mark.slow

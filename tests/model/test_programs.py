@@ -38,7 +38,7 @@ def test_careful_programs_on_a_sound_broker_pass(tmp_path, event):
 def test_a_flaw_of_the_programs_loses_messages_only_in_their_column(tmp_path, event, flaw):
     assessment, missed = assessed_with(tmp_path, (event,), flaw)
     (row,) = assessment.rows
-    assert (row.lost, row.gate, row.programs.result) == (0, "valid", ProgramResult.LOSS)
+    assert (row.measured.lost, row.gate, row.programs.result) == (0, "valid", ProgramResult.LOSS)
     assert (row.programs.lost, assessment.exit_code) == (missed[event], 1)
     assert assessment.to_json()["rows"][0]["programs"]["lost"] == missed[event]
     assert (worst_risk_level(assessment), headline_facts(assessment).reason, has_passed(row)) == (
@@ -56,7 +56,7 @@ def test_a_flaw_of_the_programs_loses_messages_only_in_their_column(tmp_path, ev
 def test_a_weak_broker_loses_messages_in_both_columns(tmp_path):
     assessment, missed = assessed_with(tmp_path, ("kill-leader",), scenario=SOUND.with_settings({"copies": "one"}))
     (row,) = assessment.rows
-    assert row.lost
+    assert row.measured.lost
     assert (row.programs.result, row.programs.lost) == (ProgramResult.LOSS, missed["kill-leader"])
 
 

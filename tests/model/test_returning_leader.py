@@ -28,7 +28,7 @@ def test_a_former_leader_that_drops_its_tail_loses_nothing(tmp_path):
     record = runs[0].truth.record
     assert [hit.hosts for hit in record.hits if hit.kind == "kill"][:2] == [{"broker-a-0"}, {"broker-a-1"}]
     assert any(message.taken and not message.acknowledged_s for message in record.messages.values()), "it had a tail"
-    assert row.evidence.count > 0
+    assert row.measured.evidence.count > 0
 
 
 @pytest.mark.slow

@@ -17,11 +17,11 @@ class Fit(StrEnum):
 
 def fit_of(row: Row) -> Fit | None:
     """Return how the row fits its forecast; None if it has no forecast or no decided run."""
-    if row.against_forecast:
+    if row.judgement.against_forecast:
         return Fit.CONTRADICTED
-    if row.forecast is None or row.result in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
+    if row.judgement.forecast is None or row.result in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
         return None
     if row.result in (Result.FAILED_CHECK, Result.ENDLESS_DOWNTIME):  # a forecast has no value for these
         return Fit.COMPATIBLE
-    has_same_loss = bool(row.lost) == (row.forecast.loss is not Loss.NONE)
-    return Fit.EXACT if has_same_loss and measured_service(row) is row.forecast.service else Fit.COMPATIBLE
+    has_same_loss = bool(row.measured.lost) == (row.judgement.forecast.loss is not Loss.NONE)
+    return Fit.EXACT if has_same_loss and measured_service(row) is row.judgement.forecast.service else Fit.COMPATIBLE

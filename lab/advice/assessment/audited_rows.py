@@ -78,12 +78,17 @@ class AuditedRows:
         findings = (*judged.findings, *self._further_findings)
         first_by_kind = {finding.kind: finding for finding in reversed(findings) if finding.harms(forecast.failures)}
         contradicting = tuple(first_by_kind.values())
-        row = replace(row, forecast=forecast, contradicted_by=contradicting)
-        row = replace(row, against_forecast=contradiction_text(row, forecast))
-        if not row.is_promised or not (contradicting or forecast.loss):
+        row = replace(row, judgement=replace(row.judgement, forecast=forecast, contradicted_by=contradicting))
+        row = replace(row, judgement=replace(row.judgement, against_forecast=contradiction_text(row, forecast)))
+        if not row.judgement.is_promised or not (contradicting or forecast.loss):
             return row
         reasons = " ".join(f"{finding.where}: {finding.sentence}" for finding in contradicting) or forecast.why
-        return replace(row, is_promised=False, promise=f"Your cluster may do worse than this run. {reasons}")
+        return replace(
+            row,
+            judgement=replace(
+                row.judgement, is_promised=False, promise=f"Your cluster may do worse than this run. {reasons}"
+            ),
+        )
 
     def add_findings(self, candidate: Candidate) -> Candidate:
         """Return the result of the cluster with the audit's findings for all its topics, and with the sentence that
@@ -94,11 +99,13 @@ class AuditedRows:
         events = [
             row.event
             for row in candidate.rows
-            if row.is_applicable and not (row.is_accepted or row.gates_only_if_named)
+            if row.policy.is_applicable and not (row.policy.is_accepted or row.policy.gates_only_if_named)
         ]
         worse = () if configuration.named.topic else worse_topics(self._audit, self._tried_topic, events)
         passed = (row for row in candidate.rows if row.event in events and row.result is Result.UNPROMISED)
-        errors = dict.fromkeys(finding for row in passed for finding in row.contradicted_by if finding.is_error)
+        errors = dict.fromkeys(
+            finding for row in passed for finding in row.judgement.contradicted_by if finding.is_error
+        )
         return replace(
             candidate,
             configuration=configuration,

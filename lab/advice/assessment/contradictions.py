@@ -23,27 +23,29 @@ class Contradiction(Enum):
 def measured_service(row: Row) -> Service:
     """Return whether the service continued, was degraded, needed an operator or stopped while the fault of an event
     lasted. The audit predicts the service in the same terms, so a run can be compared with that prediction."""
-    if row.breakdown is Result.NO_FAILOVER:
+    if row.judgement.breakdown is Result.NO_FAILOVER:
         return Service.NEEDS_OPERATOR
-    if row.breakdown or row.stalls or _waited_until_fault_ended(row, PRODUCERS):
+    if row.judgement.breakdown or row.measured.stalls or _waited_until_fault_ended(row, PRODUCERS):
         return Service.STOPS
-    if row.never_recovered:  # sends may work again although a node never returns to its group
-        has_resumed = row.producers_down_s is not None and row.producers_down_s[1] is not None
+    if row.measured.never_recovered:  # sends may work again although a node never returns to its group
+        has_resumed = row.measured.producers_down_s is not None and row.measured.producers_down_s[1] is not None
         return Service.DEGRADED if has_resumed else Service.STOPS
-    failures = row.forecast.failures if row.forecast is not None else frozenset()
+    failures = row.judgement.forecast.failures if row.judgement.forecast is not None else frozenset()
     # as for the whole cluster, the time of a failover or of a quick restart does not count
-    has_group_waited = Failure.QUICK_RESTART not in failures and any(outage.until_healed for outage in row.groups_down)
+    has_group_waited = Failure.QUICK_RESTART not in failures and any(
+        outage.until_healed for outage in row.measured.groups_down
+    )
     have_consumers_waited = Failure.CONSUMER_DOWN not in failures and _waited_until_fault_ended(row, CONSUMERS)
     if has_group_waited or have_consumers_waited:
         return Service.DEGRADED
-    return Service.NEEDS_OPERATOR if row.needs_promotion else Service.CONTINUES
+    return Service.NEEDS_OPERATOR if row.measured.needs_promotion else Service.CONTINUES
 
 
 def _waited_until_fault_ended(row: Row, who: str) -> bool:
     """Return whether `who`, the producers or the consumers, were served again only after the fault, or never."""
-    down_s = row.down_s(who)
+    down_s = row.measured.down_s(who)
     is_endless = row.result is Result.ENDLESS_DOWNTIME and down_s is not None and down_s[1] is None
-    return is_endless or who in row.waited_for_healing
+    return is_endless or who in row.measured.waited_for_healing
 
 
 def find_contradiction(row: Row, forecast: Forecast) -> Contradiction | None:
@@ -52,7 +54,7 @@ def find_contradiction(row: Row, forecast: Forecast) -> Contradiction | None:
 
     Messages that a retention limit of the topic has removed do not count as a loss.
     """
-    if row.lost and row.lost > row.removed_by_limit and forecast.loss is Loss.NONE:
+    if row.measured.lost and row.measured.lost > row.measured.removed_by_limit and forecast.loss is Loss.NONE:
         return Contradiction.LOSS
     if forecast.bound_s is not None and Failure.LEADER_ALONE not in forecast.failures:
         oldest_allowed_s = TIMER_SLACK * forecast.bound_s + TIMER_SLACK_S
@@ -60,12 +62,12 @@ def find_contradiction(row: Row, forecast: Forecast) -> Contradiction | None:
             return Contradiction.OLDER_LOSS
     if forecast.service is not Service.CONTINUES or measured_service(row) is Service.CONTINUES:
         return None
-    return Contradiction.NO_START if row.breakdown is Result.NO_START else Contradiction.NO_SERVICE
+    return Contradiction.NO_START if row.judgement.breakdown is Result.NO_START else Contradiction.NO_SERVICE
 
 
 def _oldest_loss_s(row: Row) -> float:
     """Return how old the oldest lost message was at the fault, at least; 0 if none was lost or its age is unknown."""
-    return row.lost_age_s[0] if row.lost and row.lost_age_s else 0.0
+    return row.measured.lost_age_s[0] if row.measured.lost and row.measured.lost_age_s else 0.0
 
 
 def contradiction_text(row: Row, forecast: Forecast) -> str:
@@ -75,7 +77,7 @@ def contradiction_text(row: Row, forecast: Forecast) -> str:
         case None:
             return ""
         case Contradiction.LOSS:
-            contrast = f"no loss, and the run lost {row.lost:,}"
+            contrast = f"no loss, and the run lost {row.measured.lost:,}"
         case Contradiction.OLDER_LOSS:
             contrast = f"a loss of {forecast.extent}, and a lost message was {_oldest_loss_s(row):.0f} s old"
         case Contradiction.NO_START:

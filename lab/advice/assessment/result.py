@@ -4,7 +4,7 @@ Texts are whole sentences unless a field says otherwise. They may contain text f
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
 from enum import Enum, StrEnum, auto
 from pathlib import Path
 from typing import Any, Final, Literal
@@ -161,73 +161,43 @@ class FurtherOutage:
         }
 
 
-@dataclass(frozen=True, slots=True)
-class Row:
-    """What one event did to one cluster. A figure that was not measured is None, never 0."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Measurement:
+    """What the runs of an event have measured. A figure that was not measured is None, never 0."""
 
-    event: str  # its name, as --only and --accept take it
-    title: str  # the event in plain words, without a full stop: "The leader is killed"
-    verdict: RowVerdict
-    reason: str = ""  # the cause of the loss, or why the row is otherwise not valid; empty for a valid row
-    _: KW_ONLY
+    # messages
     acknowledged: int | None = None
     lost: int | None = None  # acknowledged messages that are gone, or that the consumer group never handled
     lost_age_s: Interval | None = None  # how old the oldest of them was at the fault, as a lower and an upper bound
+    never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
+    removed_by_limit: int = 0  # those of `lost` that a limit of the topic has removed, or may have
+    lost_by_promotion: int = 0  # those of `lost` that the old leader would have kept without the lab's promotion
+    reaches_back: bool = False  # nearly all messages from before the fault are lost, so older ones may be at risk
+    causes: tuple[Cause, ...] = ()  # of the lost messages, the largest first
+    known_losses: tuple[str, ...] = ()  # the ids of the known defects that the evidence of its run matches
     second_copies: int | None = None  # messages that are stored more than once
     redelivered: int | None = None  # deliveries to the consumer group after a message's first
+    evidence: Evidence | None = None  # what the event has put at risk; None without a run
+    # the service
     producers_down_s: Interval | None = None  # the longest stall; without an upper bound it never ended
     consumers_down_s: Interval | None = None
     further_outages: tuple[FurtherOutage, ...] = ()
-    waited_for_promotion: bool = False  # sends were down when the lab promoted a follower
-    waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their stall ended with the fault
-    is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
-    promise: str = ""  # of a valid row: why it is promised, or why not
-    operator: str = ""  # what the lab did as an operator; empty if the system needed none
-    notes: tuple[str, ...] = ()
-    exceeds_downtime: bool = False  # producers or consumers stalled for longer than --downtime
-    is_accepted: bool = False  # by --accept, so the row does not count for the exit code
-    is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
-    advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
-    report: Path | None = None  # the page of its run
-    command: str = ""  # repeats its run
-    processor_wait_s: float = 0.0  # so much of the stall a node waited for a CPU of this machine, if much
-    never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
-    findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
-    never_handled: int = 0  # those of `lost` that the consumer group missed, although no broker is known to lack them
-    is_decided: bool = False  # losses were counted, and each check has passed or failed
-    needs_promotion: bool = False  # no node took over until the lab promoted one, as an operator would
-    stalls: bool = False  # sends stopped until the fault ended, although brokers were running
-    fault_s: float = 0.0  # how long the longest fault of the event lasted
-    reaches_back: bool = False  # nearly all messages from before the fault are lost, so older ones may be at risk
-    handover: Handover | None = None  # of an event with a roll: whether the lab moved leaders before it stopped them
-    forecast: Forecast | None = None  # what the audit expected, without a run
-    contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
-    against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
-    evidence: Evidence | None = None  # what the event has put at risk; None without a run
-    overload: str = ""  # the rate that the load reached and what limited it, if that is less than was asked for
-    timeline: Timeline | None = None
-    other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
-    removed_by_limit: int = 0  # those of `lost` that a limit of the topic has removed, or may have
-    known_losses: tuple[str, ...] = ()  # the ids of the known defects that the evidence of its run matches
-    is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
-    shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
-    is_resumed: bool = False  # its run is from an earlier, interrupted call
     groups_down: tuple[GroupOutage, ...] = ()  # while other groups acknowledged; empty if the whole cluster was down
-    lost_by_promotion: int = 0  # those of `lost` that the old leader would have kept without the lab's promotion
-    step: Goal | None = None  # of a row with advice: the step that its run had
-    gates_only_loss: bool = False  # a missing run or proof does not count, without --only and --downtime
-    gates_only_if_named: bool = False  # nor does a loss, since the event exceeds a limit that the owner has chosen
-    breakdown: Result | None = None  # NO_START or NO_FAILOVER, with the server's log line in `reason`
-    causes: tuple[Cause, ...] = ()  # of the lost messages, the largest first
-    victim: Victim = Victim.PART_OF_CLUSTER  # of its event
-    is_left_out: bool = False  # it has no run, since the user's timers make it so long that --only must name it
-    programs: ProgramRow | None = None  # the same event with the user's own programs, if they took part
-    sampled_down_s: tuple[float, ...] = ()  # the longest stall of any client in each sample, in the order of time
-    may_exceed_downtime: bool = False  # the row is unknown only because its stall cannot be judged by --downtime
+    waited_for_healing: tuple[str, ...] = ()  # "producers" and "consumers", if their stall ended with the fault
+    waited_for_promotion: bool = False  # sends were down when the lab promoted a follower
     until_healing_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # see `own_wait_s`
+    stalls: bool = False  # sends stopped until the fault ended, although brokers were running
+    never_recovered: bool = False  # the cluster did not serve again, although every fault was healed
+    sampled_down_s: tuple[float, ...] = ()  # the longest stall of any client in each sample, in the order of time
     timer_spread_s: Mapping[str, float] = field(default_factory=dict, hash=False)  # of each stall, with equal settings
-    without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
-    remarks: tuple[Remark, ...] = ()  # of all its runs
+    timeline: Timeline | None = None
+    # how the run went
+    fault_s: float = 0.0  # how long the longest fault of the event lasted
+    operator: str = ""  # what the lab did as an operator; empty if the system needed none
+    needs_promotion: bool = False  # no node took over until the lab promoted one, as an operator would
+    handover: Handover | None = None  # of an event with a roll: whether the lab moved leaders before it stopped them
+    overload: str = ""  # the rate that the load reached and what limited it, if that is less than was asked for
+    processor_wait_s: float = 0.0  # so much of the stall a node waited for a CPU of this machine, if much
     machine_stalled_s: float = 0.0  # for so long this machine stalled under load, which a downtime may include
 
     @property
@@ -268,52 +238,111 @@ class Row:
         _, upper = self.down_s(who) or (0.0, None)
         return None if upper is None else max(0.0, upper - self.until_healing_s.get(who, 0.0))
 
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Judgement:
+    """What supports or limits the verdict on an event."""
+
+    is_promised: bool | None = None  # of a valid row: the settings promise this result; False: it may have been luck
+    promise: str = ""  # of a valid row: why it is promised, or why not
+    exceeds_downtime: bool = False  # producers or consumers stalled for longer than --downtime
+    may_exceed_downtime: bool = False  # the row is unknown only because its stall cannot be judged by --downtime
+    findings: tuple[str, ...] = ()  # what failed checks found beside a loss, each as a clause in plain words
+    is_decided: bool = False  # losses were counted, and each check has passed or failed
+    forecast: Forecast | None = None  # what the audit expected, without a run
+    contradicted_by: tuple[Finding, ...] = ()  # the user's cluster may do worse than this run, so nothing is promised
+    against_forecast: str = ""  # how the measurement contradicts the forecast, if it does
+    breakdown: Result | None = None  # NO_START or NO_FAILOVER, with the server's log line in `reason`
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Policy:
+    """Whether an event is run, and how far its result counts for the exit code."""
+
+    is_accepted: bool = False  # by --accept, so the row does not count for the exit code
+    is_applicable: bool = True  # False: no machine can try the event on this cluster, so the row does not count either
+    is_skipped: bool = False  # of a row with the advice: it has no run, since only --thorough tries every event again
+    is_left_out: bool = False  # it has no run, since the user's timers make it so long that --only must name it
+    gates_only_loss: bool = False  # a missing run or proof does not count, without --only and --downtime
+    gates_only_if_named: bool = False  # nor does a loss, since the event exceeds a limit that the owner has chosen
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """What one event did to one cluster: what was measured, how that is judged, and how far it counts."""
+
+    event: str  # its name, as --only and --accept take it
+    title: str  # the event in plain words, without a full stop: "The leader is killed"
+    verdict: RowVerdict
+    reason: str = ""  # the cause of the loss, or why the row is otherwise not valid; empty for a valid row
+    _: KW_ONLY
+    measured: Measurement = Measurement()
+    judgement: Judgement = Judgement()
+    policy: Policy = Policy()
+    notes: tuple[str, ...] = ()
+    advice: Advice | None = None  # only of a row that `needs_advice`, and only if advice was asked for
+    report: Path | None = None  # the page of its run
+    command: str = ""  # repeats its run
+    other_runs: tuple[OtherRun, ...] = ()  # of the same event; none has shown anything worse
+    shared_with: tuple[str, ...] = ()  # the other events of its run, if they had one cluster
+    is_resumed: bool = False  # its run is from an earlier, interrupted call
+    step: Goal | None = None  # of a row with advice: the step that its run had
+    victim: Victim = Victim.PART_OF_CLUSTER  # of its event
+    programs: ProgramRow | None = None  # the same event with the user's own programs, if they took part
+    without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
+    remarks: tuple[Remark, ...] = ()  # of all its runs
+
     @property
     def needs_advice(self) -> bool:
         """Whether the event has cost messages: they are lost, or in a cluster that does not recover."""
-        return bool(self.lost) or self.never_recovered
+        return bool(self.measured.lost) or self.measured.never_recovered
 
     @property
     def result(self) -> Result:
         """The worst that the event has shown, from a loss down to a kept promise."""
-        if self.lost:
+        if self.measured.lost:
             return Result.LOSS
-        if self.breakdown is not None:
-            return self.breakdown
+        if self.judgement.breakdown is not None:
+            return self.judgement.breakdown
         if self.verdict == INVALID:
-            return Result.NO_RECOVERY if self.never_recovered else Result.FAILED_CHECK
-        if self.exceeds_downtime:
+            return Result.NO_RECOVERY if self.measured.never_recovered else Result.FAILED_CHECK
+        if self.judgement.exceeds_downtime:
             return Result.LONG_DOWNTIME
         if self.verdict == NOT_TRIED:
-            return Result.NOT_TRIED if self.is_applicable else Result.NOT_APPLICABLE
+            return Result.NOT_TRIED if self.policy.is_applicable else Result.NOT_APPLICABLE
         if self.verdict != VALID:
             return Result.UNDECIDED
-        if self.has_endless_downtime:
+        if self.measured.has_endless_downtime:
             return Result.ENDLESS_DOWNTIME
-        if self.is_at_risk:
+        if self.measured.is_at_risk:
             return Result.AT_RISK
-        return Result.PROMISED if self.is_promised else Result.UNPROMISED
+        return Result.PROMISED if self.judgement.is_promised else Result.UNPROMISED
 
     @property
     def is_excused(self) -> bool:
         """Whether the result is not valid, but the exit code ignores it, because --only has not named the event. A
         cluster that does not recover, fails a check, acknowledges too early or may exceed --downtime is never
         excused."""
-        if self.never_recovered or self.exceeds_downtime or self.may_exceed_downtime:
+        if self.measured.never_recovered or self.judgement.exceeds_downtime or self.judgement.may_exceed_downtime:
             return False
-        if not (self.gates_only_loss or self.gates_only_if_named):
+        if not (self.policy.gates_only_loss or self.policy.gates_only_if_named):
             return False
         if self.result is Result.LOSS:
-            return self.gates_only_if_named
-        if self.is_at_risk or self.has_endless_downtime:
+            return self.policy.gates_only_if_named
+        if self.measured.is_at_risk or self.measured.has_endless_downtime:
             return False
-        lacks_only_proof = self.result is Result.UNDECIDED and self.is_decided
+        lacks_only_proof = self.result is Result.UNDECIDED and self.judgement.is_decided
         return lacks_only_proof or self.result is Result.NOT_TRIED
 
     @property
     def gate(self) -> str:
         """What the row means for the exit code: valid, invalid or unknown."""
-        return VALID if self.is_accepted or self.is_excused else self.result.gate
+        return VALID if self.policy.is_accepted or self.is_excused else self.result.gate
+
+    def undecided_by_downtime(self, reason: str) -> Row:
+        """Return the row as unknown, since it is unclear whether its downtime exceeds --downtime."""
+        judgement = replace(self.judgement, is_promised=None, promise="", may_exceed_downtime=True)
+        return replace(self, verdict=UNKNOWN, reason=reason, judgement=judgement)
 
     def to_json(self) -> dict[str, Any]:
         """Return the row as plain JSON values."""
@@ -323,44 +352,44 @@ class Row:
             "verdict": self.verdict,
             "result": self.result.value,
             "reason": self.reason or None,
-            "acknowledged": self.acknowledged,
-            "lost": self.lost,
-            "lost_age_s": _interval_json(self.lost_age_s),
-            "second_copies": self.second_copies,
-            "redelivered": self.redelivered,
-            "producers_down_s": _interval_json(self.producers_down_s),
-            "consumers_down_s": _interval_json(self.consumers_down_s),
-            "further_outages": [outage.to_json() for outage in self.further_outages],
-            "downtime_samples": self.downtime_samples,
-            "sampled_down_s": list(self.sampled_down_s),
-            "waited_for_healing": list(self.waited_for_healing),
-            "until_healing_s": dict(self.until_healing_s),
-            "groups_down": [msgspec.to_builtins(outage) for outage in self.groups_down],
-            "lost_by_promotion": self.lost_by_promotion,
-            "processor_wait_s": self.processor_wait_s or None,
-            "overload": self.overload or None,
-            "never_recovered": self.never_recovered,
-            "findings": list(self.findings),
-            "known_losses": list(self.known_losses),
-            "forecast": self.forecast and self.forecast.to_json(),
-            "contradicted_by": [finding.kind for finding in self.contradicted_by],
-            "against_forecast": self.against_forecast or None,
-            "promised": self.is_promised,
-            "promise": self.promise or None,
-            "evidence": None if self.evidence is None else self.evidence.to_json(),
-            "handover": self.handover and self.handover.value,
-            "operator": self.operator or None,
+            "acknowledged": self.measured.acknowledged,
+            "lost": self.measured.lost,
+            "lost_age_s": _interval_json(self.measured.lost_age_s),
+            "second_copies": self.measured.second_copies,
+            "redelivered": self.measured.redelivered,
+            "producers_down_s": _interval_json(self.measured.producers_down_s),
+            "consumers_down_s": _interval_json(self.measured.consumers_down_s),
+            "further_outages": [outage.to_json() for outage in self.measured.further_outages],
+            "downtime_samples": self.measured.downtime_samples,
+            "sampled_down_s": list(self.measured.sampled_down_s),
+            "waited_for_healing": list(self.measured.waited_for_healing),
+            "until_healing_s": dict(self.measured.until_healing_s),
+            "groups_down": [msgspec.to_builtins(outage) for outage in self.measured.groups_down],
+            "lost_by_promotion": self.measured.lost_by_promotion,
+            "processor_wait_s": self.measured.processor_wait_s or None,
+            "overload": self.measured.overload or None,
+            "never_recovered": self.measured.never_recovered,
+            "findings": list(self.judgement.findings),
+            "known_losses": list(self.measured.known_losses),
+            "forecast": self.judgement.forecast and self.judgement.forecast.to_json(),
+            "contradicted_by": [finding.kind for finding in self.judgement.contradicted_by],
+            "against_forecast": self.judgement.against_forecast or None,
+            "promised": self.judgement.is_promised,
+            "promise": self.judgement.promise or None,
+            "evidence": None if self.measured.evidence is None else self.measured.evidence.to_json(),
+            "handover": self.measured.handover and self.measured.handover.value,
+            "operator": self.measured.operator or None,
             "notes": list(self.notes),
             "other_runs": [run.to_json() for run in self.other_runs],
             "without_procedure": self.without_procedure and self.without_procedure.to_json(),
             "resumed": self.is_resumed,
-            "exceeds_downtime": self.exceeds_downtime,
-            "accepted": self.is_accepted,
+            "exceeds_downtime": self.judgement.exceeds_downtime,
+            "accepted": self.policy.is_accepted,
             "excused": self.is_excused,
-            "applicable": self.is_applicable,
+            "applicable": self.policy.is_applicable,
             "programs": self.programs and self.programs.to_json(),
             "step": self.step and self.step.value,
-            "skipped": self.is_skipped,
+            "skipped": self.policy.is_skipped,
             "shared_with": list(self.shared_with),
             "advice": None if self.advice is None else self.advice.to_json(),
             "report": _path_json(self.report),
@@ -423,8 +452,8 @@ class AdviceStep:
         return {
             "goal": self.goal.value,
             "changes": [change.to_json() for change in self.changes],
-            "rows": [row.to_json() for row in self.rows if not row.is_skipped],
-            "not_run": [row.event for row in self.rows if row.is_skipped],
+            "rows": [row.to_json() for row in self.rows if not row.policy.is_skipped],
+            "not_run": [row.event for row in self.rows if row.policy.is_skipped],
             "worse": {event: worsening.clause for event, worsening in self.worsenings.items()},
             "expected_worse": {cost.event: cost.service.name.lower() for cost in self.expected_costs},
             "only_reduces_risk": list(self.unpromised),
@@ -493,7 +522,7 @@ class Candidate:
         """The worst verdict of the events with the user's settings and programs; at best unknown if it
         `has_untested_risk`. Runs with the advice never count."""
         program_gates = (column.gate for column in (*(row.programs for row in self.rows), self.programs) if column)
-        gates = [*(row.gate for row in self.rows if row.is_applicable), *program_gates]
+        gates = [*(row.gate for row in self.rows if row.policy.is_applicable), *program_gates]
         return _worst_verdict([*gates, UNKNOWN] if self.has_untested_risk else gates)
 
     def to_json(self) -> dict[str, Any]:

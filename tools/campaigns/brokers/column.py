@@ -102,27 +102,27 @@ def _step(candidate: Candidate, step: AdviceStep) -> Step:
 
 
 def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
-    return {row.event: _cell(row) for row in rows if row.is_applicable and not row.is_skipped}
+    return {row.event: _cell(row) for row in rows if row.policy.is_applicable and not row.policy.is_skipped}
 
 
 def _cell(row: Row) -> Cell:
     shown = phrases.shown_row(row)
     *_, producers_down, consumers_down = shown.figures
     reason = sentence(row.reason)
-    operator = sentence(row.operator)
+    operator = sentence(row.measured.operator)
     return Cell(
         row.title,
         row_result(row),
         shown.headline,
-        row.lost or 0,
+        row.measured.lost or 0,
         producers_down,
         consumers_down,
         reason,
         operator,
         fit_of(row),
-        row.against_forecast,
+        row.judgement.against_forecast,
         row.step,
-        row.processor_wait_s,
+        row.measured.processor_wait_s,
     )
 
 

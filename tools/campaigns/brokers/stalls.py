@@ -60,12 +60,17 @@ def measure_stalls(name: str, out: Path) -> Stalls:
 def _has_usable_figures(row: Row) -> bool:
     """Return whether the run was judged, reached its load, and had a CPU for each node that needed one."""
     is_judged = row.verdict in (VALID, INVALID)
-    return is_judged and row.producers_down_s is not None and not row.processor_wait_s and not row.overload
+    return (
+        is_judged
+        and row.measured.producers_down_s is not None
+        and not row.measured.processor_wait_s
+        and not row.measured.overload
+    )
 
 
 def _stall(row: Row) -> Stall:
     *_, producers, consumers = phrases.shown_row(row).figures
-    return Stall(producers, consumers, bool(row.lost), row.needs_promotion)
+    return Stall(producers, consumers, bool(row.measured.lost), row.measured.needs_promotion)
 
 
 def read_stalls(path: Path) -> dict[str, Stalls]:

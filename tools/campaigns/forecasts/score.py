@@ -50,11 +50,13 @@ class MeasuredDraw:
         if row.result in (Result.NOT_TRIED, Result.NOT_APPLICABLE, Result.UNDECIDED):
             return Agreement.UNDECIDED
         service = measured_service(row)
-        has_unforeseen_loss = bool(row.lost) and forecast.loss is Loss.NONE  # a limit of the topic has caused it
+        has_unforeseen_loss = (
+            bool(row.measured.lost) and forecast.loss is Loss.NONE
+        )  # a limit of the topic has caused it
         has_failed_check = row.result in (Result.FAILED_CHECK, Result.NO_RECOVERY)  # which may hide a loss
         if has_failed_check or has_unforeseen_loss or service > forecast.service:
             return Agreement.OTHER_HARM
-        if service < forecast.service or (forecast.loss is not Loss.NONE and not row.lost):
+        if service < forecast.service or (forecast.loss is not Loss.NONE and not row.measured.lost):
             return Agreement.HARM_NOT_SHOWN
         return Agreement.SAFE if is_safe(forecast) else Agreement.HARM_SHOWN
 
@@ -69,10 +71,10 @@ def progress_line(comparison: MeasuredDraw) -> str:
 
 
 def _measured_text(row: Row) -> str:
-    if row.lost is None or row.result is Result.UNDECIDED:
+    if row.measured.lost is None or row.result is Result.UNDECIDED:
         return row.result.replace("_", " ")
     service = measured_service(row)
-    return f"{row.lost:,} lost, service {SERVICE_TEXT[service]}"
+    return f"{row.measured.lost:,} lost, service {SERVICE_TEXT[service]}"
 
 
 def report_lines(comparisons: Sequence[MeasuredDraw]) -> Iterator[str]:

@@ -126,16 +126,16 @@ def _stalled_with_running_brokers(row: Row) -> bool:
 
     A quick restart does not count, since it gives no time for a failover.
     """
-    if row.stalls and Failure.QUICK_RESTART not in _event_failures(row):
+    if row.measured.stalls and Failure.QUICK_RESTART not in _event_failures(row):
         return True
-    return bool(row.waited_for_healing) and _is_one_node_down(row)
+    return bool(row.measured.waited_for_healing) and _is_one_node_down(row)
 
 
 def _diagnose_stall(row: Row, step: AdviceStep) -> RemainingProblem:
     """Return why clients stalled until the end of the fault in an event that was run with a step of the advice."""
     failures = _event_failures(row)
-    if row.waited_for_healing == (CONSUMERS,):  # sends went on
-        has_new_leader = Failure.LEADER_ALONE in failures and not row.needs_promotion
+    if row.measured.waited_for_healing == (CONSUMERS,):  # sends went on
+        has_new_leader = Failure.LEADER_ALONE in failures and not row.measured.needs_promotion
         return RemainingProblem.OLD_LEADER if has_new_leader else RemainingProblem.UNEXPLAINED_STALL
     if row.event in _DISK_EVENTS:
         return RemainingProblem.NO_FAILOVER
@@ -155,9 +155,9 @@ def _longest_failover_s(step: AdviceStep) -> float | None:
     for row in step.rows:
         if not _is_one_node_down(row) or row.verdict == NOT_TRIED:
             continue
-        needed_operator = row.needs_promotion and not row.groups_down
-        _, upper_s = row.producers_down_s or (0.0, None)
-        if row.stalls or needed_operator or upper_s is None:
+        needed_operator = row.measured.needs_promotion and not row.measured.groups_down
+        _, upper_s = row.measured.producers_down_s or (0.0, None)
+        if row.measured.stalls or needed_operator or upper_s is None:
             return None
         downtimes_s.append(upper_s)
     return max(downtimes_s, default=None)
@@ -175,7 +175,7 @@ def _is_one_node_down(row: Row) -> bool:
 def _event_failures(row: Row) -> frozenset[Failure]:
     """Return the kinds of failure that an event consists of, such as a broker that is down. They are read from the
     audit's prediction for the event, so a result without one has none."""
-    return row.forecast.failures if row.forecast else frozenset()
+    return row.judgement.forecast.failures if row.judgement.forecast else frozenset()
 
 
 def _why_no_advice(losing_rows: list[Row], is_interrupted: bool) -> AdviceState:
@@ -194,5 +194,5 @@ def _only_unsafe_row(candidate: Candidate) -> Row | None:
     """Return the result of the only event that has cost messages, if the cluster survived all others as its settings
     guarantee; else None. Advice against the vendor's view is then needed for that event alone."""
     losing = [row for row in candidate.rows if row.needs_advice]
-    others = [row for row in candidate.rows if row.is_applicable and not row.needs_advice]
-    return losing[0] if len(losing) == 1 and others and all(row.is_promised for row in others) else None
+    others = [row for row in candidate.rows if row.policy.is_applicable and not row.needs_advice]
+    return losing[0] if len(losing) == 1 and others and all(row.judgement.is_promised for row in others) else None

@@ -54,8 +54,10 @@ def differences(other: Candidate, first: Candidate) -> Differences:
     return Differences(
         safer=[row for row in rows if _is_safer(row, first_rows[row.event])],
         less_safe=[row for row in rows if _is_safer(first_rows[row.event], row)],
-        luckier=[row for row in Table(rows).lucky if first_rows[row.event].lost],
-        needs_no_operator=any(first_rows[row.event].needs_promotion and is_safe_and_serves(row) for row in rows),
+        luckier=[row for row in Table(rows).lucky if first_rows[row.event].measured.lost],
+        needs_no_operator=any(
+            first_rows[row.event].measured.needs_promotion and is_safe_and_serves(row) for row in rows
+        ),
     )
 
 

@@ -46,13 +46,13 @@ def service_stop(row: Row) -> Stop | None:
         return Stop.ENDLESS
     if row.victim is not Victim.PART_OF_CLUSTER:
         return None
-    if PRODUCERS in row.waited_for_healing and not row.groups_down:
+    if PRODUCERS in row.measured.waited_for_healing and not row.measured.groups_down:
         return Stop.PRODUCERS
-    if CONSUMERS in row.waited_for_healing:
+    if CONSUMERS in row.measured.waited_for_healing:
         return Stop.CONSUMERS
-    if row.groups_down:
-        return Stop.ONE_GROUP if row.needs_promotion or PRODUCERS in row.waited_for_healing else None
-    return Stop.OPERATOR if row.waited_for_promotion else None
+    if row.measured.groups_down:
+        return Stop.ONE_GROUP if row.measured.needs_promotion or PRODUCERS in row.measured.waited_for_healing else None
+    return Stop.OPERATOR if row.measured.waited_for_promotion else None
 
 
 def summarize_downtime(rows: Sequence[Row], who: str) -> Downtime:
@@ -62,12 +62,12 @@ def summarize_downtime(rows: Sequence[Row], who: str) -> Downtime:
     until_healed = []
     recovered = []
     for row in rows:
-        if (interval := row.down_s(who)) is None:
+        if (interval := row.measured.down_s(who)) is None:
             continue
         _, upper_s = interval
         if upper_s is None:
             endless.append(row)
-        elif who in row.waited_for_healing:
+        elif who in row.measured.waited_for_healing:
             until_healed.append(row)
         else:
             recovered.append((float(upper_s), row))
@@ -82,11 +82,18 @@ def summarize_downtime(rows: Sequence[Row], who: str) -> Downtime:
 def longest_wait(rows: Sequence[Row]) -> Wait | None:
     """Return the longest wait of producers or consumers in these events, by its upper bound, and without the time until
     the lab ended a fault. Return None if they never waited."""
-    waits = [(seconds, row) for row in rows for who in (PRODUCERS, CONSUMERS) if (seconds := row.own_wait_s(who))]
-    waits += [(upper_s, row) for row in rows for _, upper_s in row.unrelated_down_s if upper_s]
+    waits = [
+        (seconds, row) for row in rows for who in (PRODUCERS, CONSUMERS) if (seconds := row.measured.own_wait_s(who))
+    ]
+    waits += [(upper_s, row) for row in rows for _, upper_s in row.measured.unrelated_down_s if upper_s]
     if not waits:
         return None
     longest_s, longest_row = max(waits, key=lambda pair: pair[0])
-    downtimes = [interval for row in rows for interval in (row.producers_down_s, row.consumers_down_s) if interval]
+    downtimes = [
+        interval
+        for row in rows
+        for interval in (row.measured.producers_down_s, row.measured.consumers_down_s)
+        if interval
+    ]
     omits_fault = any(upper_s is not None and upper_s > longest_s for _, upper_s in downtimes)
     return Wait(float(longest_s), longest_row, omits_fault)

@@ -43,7 +43,7 @@ class ProgramTable:
     @property
     def unexplained_loss_rows(self) -> list[Row]:
         """The events in which only the user's programs lost messages, but the cluster may still be the cause."""
-        losing = ((row, programs) for row, programs in self.pairs if programs.lost and not row.lost)
+        losing = ((row, programs) for row, programs in self.pairs if programs.lost and not row.measured.lost)
         return [row for row, programs in losing if not _is_loss_by_programs(row, programs)]
 
     @property
@@ -69,12 +69,14 @@ class ProgramTable:
     @property
     def fails_gate_by_loss(self) -> bool:
         """Whether the user's programs have lost or skipped messages that --accept does not excuse."""
-        return self.common.gate != "valid" or any(row.lost and not row.is_accepted for _, row in self.pairs)
+        return self.common.gate != "valid" or any(
+            row.measured.lost and not row.policy.is_accepted for _, row in self.pairs
+        )
 
     @property
     def fails_gate_by_standstill(self) -> bool:
         """Whether a user's program never went on after an event that --accept does not excuse."""
-        return any(row.stuck and not row.is_accepted for _, row in self.pairs)
+        return any(row.stuck and not row.policy.is_accepted for _, row in self.pairs)
 
     @property
     def accepted_failures(self) -> set[str]:
@@ -98,13 +100,15 @@ def _is_loss_by_programs(row: Row, programs: ProgramRow) -> bool:
     `row` is the same event with the lab's clients, which must have lost nothing. Since that may be luck, the cluster's
     settings must also guarantee it, or the messages that the programs missed must still be stored.
     """
-    return bool(programs.lost) and not row.lost and (row.result is Result.PROMISED or programs.never_handled > 0)
+    return (
+        bool(programs.lost) and not row.measured.lost and (row.result is Result.PROMISED or programs.never_handled > 0)
+    )
 
 
 def _is_failure_by_programs(row: Row, programs: ProgramRow) -> bool:
     """Return whether the user's programs have lost messages or stopped in an event, while the cluster served the lab's
     clients in the same event (`row`)."""
-    has_recovered = not (row.never_recovered or row.breakdown or service_stop(row) is Stop.ENDLESS)
+    has_recovered = not (row.measured.never_recovered or row.judgement.breakdown or service_stop(row) is Stop.ENDLESS)
     has_stalled_alone = programs.result is ProgramResult.STALL and service_stop(row) is None
     return _is_loss_by_programs(row, programs) or (has_recovered and (bool(programs.stuck) or has_stalled_alone))
 

@@ -78,7 +78,7 @@ def rows_by_stop(rows: Sequence[Row]) -> dict[Stop, list[Row]]:
 
 def findings_beyond_runs(candidate: Candidate) -> list[Finding]:
     """Return the audit's findings whose harm the lab's copy of the cluster cannot show, one of each kind."""
-    findings = [finding for row in candidate.rows for finding in row.contradicted_by]
+    findings = [finding for row in candidate.rows for finding in row.judgement.contradicted_by]
     findings += [finding for finding in candidate.findings if finding.is_beyond_runs]
     first_by_kind: dict[str, Finding] = {}
     for finding in findings:

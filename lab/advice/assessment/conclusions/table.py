@@ -22,29 +22,35 @@ class Harm(Enum):
 def row_result(row: Row, *, with_limit: bool = True) -> Result:
     """Return the kind of an event's result, such as a loss or a failed check; the worst if several apply. With
     `with_limit` false, a downtime above --downtime is ignored."""
-    return row.result if with_limit else replace(row, exceeds_downtime=False).result
+    return row.result if with_limit else replace(row, judgement=replace(row.judgement, exceeds_downtime=False)).result
 
 
 def classify_harm(row: Row) -> Harm:
     """Return what an invalid event meant for clients: a loss, no recovery, or only a failed check."""
-    if row.lost:
-        return Harm.MISSED_BY_CONSUMERS if row.lost == row.never_handled else Harm.LOST
-    if row.never_recovered:
+    if row.measured.lost:
+        return Harm.MISSED_BY_CONSUMERS if row.measured.lost == row.measured.never_handled else Harm.LOST
+    if row.measured.never_recovered:
         return Harm.NO_RECOVERY
-    if not row.is_decided:
+    if not row.judgement.is_decided:
         return Harm.LOSS_UNDECIDED
-    has_resumed = all(down and down[1] is not None for down in (row.producers_down_s, row.consumers_down_s))
+    has_resumed = all(
+        down and down[1] is not None for down in (row.measured.producers_down_s, row.measured.consumers_down_s)
+    )
     return Harm.NO_LOSS_AND_SERVED if has_resumed else Harm.NO_LOSS_PROVEN
 
 
 def excludes_loss(row: Row) -> bool:
     """Return whether a run proves that no message was lost: it is valid, and its losses were counted and are 0."""
-    return row.verdict == VALID and row.lost == 0
+    return row.verdict == VALID and row.measured.lost == 0
 
 
 def is_safe_and_serves(row: Row) -> bool:
     """Return whether an event lost nothing, as promised, and sends resumed during the fault without an operator."""
-    return row_result(row) is Result.PROMISED and PRODUCERS not in row.waited_for_healing and not row.operator
+    return (
+        row_result(row) is Result.PROMISED
+        and PRODUCERS not in row.measured.waited_for_healing
+        and not row.measured.operator
+    )
 
 
 class Table:
@@ -57,8 +63,12 @@ class Table:
         """Sort the results of a cluster's events into lists by what each has shown. `lucky` are the valid ones that the
         settings do not guarantee, and `at_risk` those of them in which sends were acknowledged too early."""
         self.rows = list(rows)
-        self.applicable = [row for row in self.rows if row.is_applicable and not (row.is_skipped and row.is_promised)]
-        self.skipped = [row for row in self.rows if row.is_skipped]
+        self.applicable = [
+            row
+            for row in self.rows
+            if row.policy.is_applicable and not (row.policy.is_skipped and row.judgement.is_promised)
+        ]
+        self.skipped = [row for row in self.rows if row.policy.is_skipped]
         self.losing = self._rows_with_result(Result.LOSS)
         self.unstarted = self._rows_with_result(Result.NO_START)
         self.without_failover = self._rows_with_result(Result.NO_FAILOVER)
@@ -67,28 +77,34 @@ class Table:
         self.untried = self._rows_with_result(Result.NOT_TRIED, Result.NOT_APPLICABLE)
         self.undecided = self._rows_with_result(Result.UNDECIDED)
         self.valid = self._rows_with_result(Result.PROMISED, Result.UNPROMISED, Result.AT_RISK, Result.ENDLESS_DOWNTIME)
-        self.lucky = [row for row in self.valid if not row.is_promised]
-        self.at_risk = [row for row in self.lucky if row.is_at_risk]
-        self.stalling = [row for row in self.rows if row.stalls]
-        self.too_slow = [row for row in self.rows if row.exceeds_downtime]
+        self.lucky = [row for row in self.valid if not row.judgement.is_promised]
+        self.at_risk = [row for row in self.lucky if row.measured.is_at_risk]
+        self.stalling = [row for row in self.rows if row.measured.stalls]
+        self.too_slow = [row for row in self.rows if row.judgement.exceeds_downtime]
 
     @property
     def unaccepted(self) -> Table:
         """The same table without the events that --accept excuses."""
-        return Table(row for row in self.rows if not row.is_accepted)
+        return Table(row for row in self.rows if not row.policy.is_accepted)
 
     @property
     def failures(self) -> list[Row]:
         """The invalid rows, the worst first: unaccepted before accepted ones, then those without a recovery, then by
         the number of lost messages."""
         rows = (*self.losing, *self.unstarted, *self.without_failover, *self.unrecovered, *self.failed_checks)
-        return sorted(rows, key=lambda row: (row.is_accepted, not row.never_recovered, -(row.lost or 0)))
+        return sorted(
+            rows, key=lambda row: (row.policy.is_accepted, not row.measured.never_recovered, -(row.measured.lost or 0))
+        )
 
     @property
     def needing_operator(self) -> list[Row]:
         """The events in which an operator had to act. Those in which sends stayed down even after the promotion of a
         follower are left out, since the operator did not help there."""
-        return [row for row in self.rows if row.operator and not (row.needs_promotion and row.stalls)]
+        return [
+            row
+            for row in self.rows
+            if row.measured.operator and not (row.measured.needs_promotion and row.measured.stalls)
+        ]
 
     @property
     def unhelped(self) -> list[Row]:
@@ -99,7 +115,7 @@ class Table:
     def has_survived(self) -> bool:
         """Whether every event that the cluster can have is valid, and there is at least one. Events that were not run
         because they would take too long do not count."""
-        return bool(self.valid) and self.valid == [row for row in self.applicable if not row.is_left_out]
+        return bool(self.valid) and self.valid == [row for row in self.applicable if not row.policy.is_left_out]
 
     @property
     def is_safe(self) -> bool:

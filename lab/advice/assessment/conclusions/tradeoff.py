@@ -84,7 +84,7 @@ def advice_benefit(candidate: Candidate) -> Benefit:
     unavoidable_rows = [row for row in unhelped if row.advice and row.advice.is_unavoidable]
     return Benefit(
         cured=cured,
-        unpromised=[row for row in cured if not advised[row.event].is_promised],
+        unpromised=[row for row in cured if not advised[row.event].judgement.is_promised],
         still_failing=failing,
         unavoidable=unavoidable_rows,
         unconfirmed=[row for row in unhelped if row not in unavoidable_rows],
@@ -136,11 +136,11 @@ def advice_cost(candidate: Candidate, steps: Sequence[AdviceStep]) -> Cost:
 def added_duplicates(rows: Sequence[Row], advised_rows: Sequence[Row]) -> Duplicates | None:
     """Return how many messages were stored twice with and without the advice, summed over the events in which the
     advice has raised that number. Return None if there is no such event."""
-    before = {row.event: row.second_copies for row in rows}
+    before = {row.event: row.measured.second_copies for row in rows}
     after: dict[str, int] = {}
     for row in advised_rows:
-        if row.second_copies and row.second_copies > (before.get(row.event) or 0):
-            after[row.event] = max(row.second_copies, after.get(row.event, 0))
+        if row.measured.second_copies and row.measured.second_copies > (before.get(row.event) or 0):
+            after[row.event] = max(row.measured.second_copies, after.get(row.event, 0))
     if not after:
         return None
     counted_before = [copies for event in after if (copies := before.get(event)) is not None]

@@ -148,7 +148,7 @@ def _valid_reason(table: Table, program_tables: Sequence[ProgramTable]) -> tuple
     excuses, or events that the cluster cannot have. Otherwise it is `VALID` and 0.
     """
     accepted_events = [
-        row.event for row in table.rows if row.is_accepted and (row.verdict != VALID or row.result.gate != VALID)
+        row.event for row in table.rows if row.policy.is_accepted and (row.verdict != VALID or row.result.gate != VALID)
     ]
     accepted = len(accepted_events)
     accepted += sum(len(programs.accepted_failures.difference(accepted_events)) for programs in program_tables)

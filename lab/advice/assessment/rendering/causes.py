@@ -34,10 +34,10 @@ def cause_line(row: Row, settings: Sequence[ShownSetting] = (), defects: Sequenc
         return " ".join(filter(None, (_loss_causes_text(row, settings, defects), _promotion_text(row))))
     if result is Result.LONG_DOWNTIME:
         return "Producers or consumers stalled for longer than --downtime allows."
-    if result is Result.AT_RISK and row.evidence and not row.contradicted_by:
-        return row.evidence.text
-    if row.contradicted_by and row.promise:
-        return sentence(row.promise)
+    if result is Result.AT_RISK and row.measured.evidence and not row.judgement.contradicted_by:
+        return row.measured.evidence.text
+    if row.judgement.contradicted_by and row.judgement.promise:
+        return sentence(row.judgement.promise)
     return sentence(row.reason)
 
 
@@ -49,11 +49,11 @@ def _loss_causes_text(row: Row, settings: Sequence[ShownSetting], defects: Seque
     defect, since only the verdict says which defects that release adds.
     """
     causes_by_name: dict[str, list[Cause]] = {}
-    for cause in row.causes:
+    for cause in row.measured.causes:
         causes_by_name.setdefault(cause.name, []).append(cause)
-    explains_all = sum(cause.messages for cause in row.causes) == row.lost
-    matching = [defect for defect in defects if defect.id in row.known_losses]
-    has_all_defects = {defect.id for defect in matching} == set(row.known_losses)
+    explains_all = sum(cause.messages for cause in row.measured.causes) == row.measured.lost
+    matching = [defect for defect in defects if defect.id in row.measured.known_losses]
+    has_all_defects = {defect.id for defect in matching} == set(row.measured.known_losses)
     advises_release = any(remedy.version for defect in matching for remedy in defect.remedies)
     if advises_release or not (explains_all and has_all_defects and causes_by_name.keys() <= _SHORT_CAUSES.keys()):
         return sentence(row.reason)
@@ -81,7 +81,11 @@ def _responsible_settings(causes: Sequence[Cause], settings: Sequence[ShownSetti
 def _promotion_text(row: Row) -> str:
     """Return a sentence about the messages that were lost only because the lab promoted a follower; empty if there are
     none."""
-    if not row.lost_by_promotion:
+    if not row.measured.lost_by_promotion:
         return ""
-    which = "them" if row.lost_by_promotion == row.lost else many(row.lost_by_promotion, "message")
+    which = (
+        "them"
+        if row.measured.lost_by_promotion == row.measured.lost
+        else many(row.measured.lost_by_promotion, "message")
+    )
     return f"You lose {which} only if you promote a follower, as the lab did, rather than wait for the old leader."

@@ -103,9 +103,9 @@ def _drawback_texts(rows: Sequence[Row]) -> Iterator[str]:
     table = Table(rows)
     failing = table.failures
     yield from (" ".join(filter(None, _failure_texts(row))) for row in failing[:NAMED])
-    if losing := [row for row in failing[NAMED:] if row.lost]:
+    if losing := [row for row in failing[NAMED:] if row.measured.lost]:
         yield f"It also lost messages {events_phrase(losing)}."
-    if others := [row for row in failing[NAMED:] if not row.lost]:
+    if others := [row for row in failing[NAMED:] if not row.measured.lost]:
         yield f"It also failed {events_phrase(others)}."
     if stalling := table.stalling:
         yield f"Sends stop {events_phrase(stalling)}, for at least as long as the fault lasts."
@@ -115,20 +115,20 @@ def _drawback_texts(rows: Sequence[Row]) -> Iterator[str]:
 
 def _failure_texts(row: Row) -> Iterator[str]:
     """Yield the sentences about an invalid event: its harm, and whether that is unavoidable or accepted."""
-    promotion = " and an operator promotes a replica" if row.needs_promotion else ""
+    promotion = " and an operator promotes a replica" if row.measured.needs_promotion else ""
     yield sentence(f"{when_clause(row)}{promotion}, {_harm_clause(row)}")
-    if row.reaches_back:
+    if row.measured.reaches_back:
         yield REACHES_BACK
     if row.advice and row.advice.is_unavoidable:
         yield from ("No known setting avoids that.", row.advice.failures)
-    if row.is_accepted:
+    if row.policy.is_accepted:
         yield "You have accepted this event."
 
 
 def _harm_clause(row: Row) -> str:
     """Return a clause about what an invalid row meant for clients."""
-    messages = many(row.lost or 0, "acknowledged message")
-    failed = f"a check failed: {'; '.join(row.findings)}" if row.findings else "a check failed"
+    messages = many(row.measured.lost or 0, "acknowledged message")
+    failed = f"a check failed: {'; '.join(row.judgement.findings)}" if row.judgement.findings else "a check failed"
     return {
         Harm.MISSED_BY_CONSUMERS: (
             f"its consumers missed {messages}. That counts as a loss, although no broker is known to have lost any"

@@ -22,16 +22,17 @@ def wait_text(rows: Sequence[Row]) -> str:
 def notable_recovery_s(row: Row, who: str) -> float:
     """Return how long the producers or the consumers (`who`) went on stalling after the lab had ended the fault that
     they waited for. Return 0 if they did not wait for it, or resumed almost at once."""
-    if who not in row.waited_for_healing or not row.until_healing_s.get(who):
+    if who not in row.measured.waited_for_healing or not row.measured.until_healing_s.get(who):
         return 0.0
-    recovery_s = row.own_wait_s(who)
+    recovery_s = row.measured.own_wait_s(who)
     return recovery_s if recovery_s is not None and recovery_s >= NOTABLE_S else 0.0
 
 
 def recovery_texts(row: Row) -> list[str]:
     """Return a phrase for each downtime of a row that consists of the fault and a recovery after it."""
     return [
-        f"{who}: {cell(row.until_healing_s[who], ' s')} of the fault, then up to {cell(recovery_s, ' s')} of recovery"
+        f"{who}: {cell(row.measured.until_healing_s[who], ' s')} of the fault, "
+        f"then up to {cell(recovery_s, ' s')} of recovery"
         for who in (PRODUCERS, CONSUMERS)
         if (recovery_s := notable_recovery_s(row, who))
     ]
@@ -48,15 +49,15 @@ def longest_recovery_text(rows: Sequence[Row]) -> str:
 
 def samples_text(row: Row) -> str:
     """Return a phrase that lists the samples of an event's downtime; empty unless it has several."""
-    if row.downtime_samples < 2:
+    if row.measured.downtime_samples < 2:
         return ""
-    lengths = ", ".join(f"{seconds:.1f}" for seconds in row.sampled_down_s)
-    return f"downtime: the longest of {row.downtime_samples} samples ({lengths} s)"
+    lengths = ", ".join(f"{seconds:.1f}" for seconds in row.measured.sampled_down_s)
+    return f"downtime: the longest of {row.measured.downtime_samples} samples ({lengths} s)"
 
 
 def samples_legend(rows: Sequence[Row]) -> str:
     """Return the line below a table that says how many samples its downtimes have; empty if it has none."""
-    counts = sorted({row.downtime_samples for row in rows} - {0})
+    counts = sorted({row.measured.downtime_samples for row in rows} - {0})
     if not counts:
         return ""
     if counts == [1]:

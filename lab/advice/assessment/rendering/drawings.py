@@ -49,9 +49,9 @@ class Tier:
 
 def timeline_figure(row: Row) -> Figure:
     """Return the drawing of an event's faults, outages and losses over time; empty if it has no timeline."""
-    if not row.timeline:
+    if not row.measured.timeline:
         return Figure(Markup())
-    bars = timeline_bars(row.timeline)
+    bars = timeline_bars(row.measured.timeline)
     label = "; ".join(bar.title for bar in bars[:8])
     parts = [f'<svg class="timeline" role="img" aria-label="{label}" viewBox="0 0 {TIMELINE_WIDTH + 36} 25">']
     for bar in bars:
@@ -59,7 +59,7 @@ def timeline_figure(row: Row) -> Figure:
         box = f'x="{bar.x}" width="{bar.width}" y="{top}" height="{height}"'
         parts.append(f'<rect class="lane-{bar.lane}" {box}><title>{bar.title}</title></rect>')
     parts.append(f'<path d="M0 24.5h{TIMELINE_WIDTH}"/>')
-    parts.append(f'<text x="{TIMELINE_WIDTH + 4}" y="24">{timeline_end_s(row.timeline):.0f} s</text></svg>')
+    parts.append(f'<text x="{TIMELINE_WIDTH + 4}" y="24">{timeline_end_s(row.measured.timeline):.0f} s</text></svg>')
     return Figure(Markup("".join(parts)))
 
 

@@ -122,10 +122,10 @@ def _downtime(row: Row, name: str) -> Text:
     who = _DOWNTIMES[name]
     text = phrases.downtime_text(row, who)
     parts = [Span(text, "invalid", is_strong=True) if name in phrases.shown_row(row).endless_figures else text]
-    if who == PRODUCERS and row.groups_down:
+    if who == PRODUCERS and row.measured.groups_down:
         parts.append(Span("other groups went on", is_minor=True))
-    if who == PRODUCERS and row.downtime_samples > 1:
-        parts.append(Span(f"longest of {row.downtime_samples} samples", is_minor=True))
+    if who == PRODUCERS and row.measured.downtime_samples > 1:
+        parts.append(Span(f"longest of {row.measured.downtime_samples} samples", is_minor=True))
     return Lines(parts)
 
 
@@ -142,23 +142,23 @@ def _advised_results(candidate: Candidate, event: str) -> Text:
 def _explanations(candidate: Candidate, row: Row, cause: str = "") -> Iterator[Block]:
     """Yield all that explains an event: its own run, its runs with the advice, and its forecast. The `cause`, and the
     guarantee that several events share, stand elsewhere."""
-    oldest_loss = phrases.shown_row(row).other_figures[:1] if row.lost and row.lost_age_s else ()
+    oldest_loss = phrases.shown_row(row).other_figures[:1] if row.measured.lost and row.measured.lost_age_s else ()
     yield from _run_blocks(row, "", oldest_loss, said=(cause, phrases.shared_promise(candidate.rows)))
     for label, step, advised in steps.advised_results(candidate, row.event):
         title = Span(f"With {label or 'the advice'}.", is_strong=True)
         figures = phrases.shown_row(advised).other_figures
         yield from _run_blocks(advised, title, figures, said=(phrases.shared_promise(step.rows),))
-    if row.forecast:
-        yield Paragraph(Prose(phrases.forecast_text(row.forecast)), is_minor=True)
+    if row.judgement.forecast:
+        yield Paragraph(Prose(phrases.forecast_text(row.judgement.forecast)), is_minor=True)
 
 
 def _run_blocks(row: Row, title: Text, figures: Sequence[str], said: Collection[str]) -> Iterator[Block]:
     """Yield these figures of one run, its remarks apart from those that are already `said`, and its commands."""
     remarks = [text for text in phrases.shown_row(row).remarks if text not in said]
     texts = [*remarks, sentence("; ".join(figures))]
-    if row.acknowledged and not row.lost:
+    if row.measured.acknowledged and not row.measured.lost:
         doubt = "" if excludes_loss(row) else "; no loss is proven, and none is ruled out"
-        texts.append(f"{count(row.acknowledged)} messages were acknowledged{doubt}.")
+        texts.append(f"{count(row.measured.acknowledged)} messages were acknowledged{doubt}.")
     yield Paragraph((title, " " if title else "", Prose(" ".join(filter(None, texts)))))
     yield Paragraph(Prose(phrases.advice_text(row)))
     yield from _commands(row)

@@ -44,8 +44,8 @@ def _sort_key(row: Row) -> tuple[int, bool, int, float]:
     rank = _MILDEST_LAST.index(result) if result in _MILDEST_LAST else -1
     if service_stop(row):
         rank = min(rank, 0)
-    producers_down_s, _ = row.producers_down_s or (0.0, None)
-    return rank, row.is_accepted, -(row.lost or 0), -producers_down_s
+    producers_down_s, _ = row.measured.producers_down_s or (0.0, None)
+    return rank, row.policy.is_accepted, -(row.measured.lost or 0), -producers_down_s
 
 
 def has_passed(row: Row) -> bool:
@@ -59,12 +59,12 @@ def has_passed(row: Row) -> bool:
 
 def _events_not_passed(advised_rows: Sequence[Row]) -> set[str]:
     """Return the names of the events that were run with the advice and have not passed, so that they stay visible."""
-    return {row.event for row in advised_rows if not (row.is_skipped or has_passed(row))}
+    return {row.event for row in advised_rows if not (row.policy.is_skipped or has_passed(row))}
 
 
 def _has_duplicates(row: Row) -> bool:
     """Return whether an event had messages that were stored twice or delivered again."""
-    return bool(row.second_copies or row.redelivered)
+    return bool(row.measured.second_copies or row.measured.redelivered)
 
 
 def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_unfold: bool = True) -> Folded:
@@ -79,8 +79,8 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
     visible |= {row.event for row in rows if _has_duplicates(row) and not can_unfold}
     passed = [row for row in ordered if has_passed(row) and row.event not in visible]
     passed = passed if len(passed) >= FEWEST_FOLDED else []
-    shown = [row for row in ordered if row.is_applicable and row not in passed]
-    return Folded(shown, passed, [row for row in ordered if not row.is_applicable])
+    shown = [row for row in ordered if row.policy.is_applicable and row not in passed]
+    return Folded(shown, passed, [row for row in ordered if not row.policy.is_applicable])
 
 
 def passed_text(rows: Sequence[Row]) -> str:

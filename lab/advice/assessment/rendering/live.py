@@ -78,7 +78,7 @@ class LiveTable:
     def _print_ended_rows(self, progress: Progress) -> None:
         """Print a line for each event that has got its result, unless that line was printed before."""
         for entry in progress.rows:
-            if entry.stage is not Stage.DONE or entry.row is None or entry.row.is_skipped:
+            if entry.stage is not Stage.DONE or entry.row is None or entry.row.policy.is_skipped:
                 continue
             result = render_row(entry.row) if self._verbose else row_cells(entry.row)[0]
             text = f"{_event_label(entry, progress)}: {result}"

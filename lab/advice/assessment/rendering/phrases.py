@@ -76,8 +76,8 @@ class ShownRow:
     def headline(self) -> str:
         """The result, with the number of lost messages if there are any. The mark of its colour is in front, for
         readers who see no colours, and "(accepted)" follows if --accept excuses it."""
-        result = f"loses {self.figures[0]}" if self.row.lost else self.result
-        return f"{MARKS[self.tone]} {result}{' (accepted)' if self.row.is_accepted else ''}"
+        result = f"loses {self.figures[0]}" if self.row.measured.lost else self.result
+        return f"{MARKS[self.tone]} {result}{' (accepted)' if self.row.policy.is_accepted else ''}"
 
     @property
     def other_figures(self) -> tuple[str, ...]:
@@ -85,9 +85,14 @@ class ShownRow:
         two downtimes. Those that the event does not have are left out."""
         row = self.row
         _, age, *others = self.figures
-        if row.lost_age_s != (0, 0):
-            age += " before the event" + (" (the beginning of the run)" if row.reaches_back else "")
-        is_present = (row.lost and row.lost_age_s, row.second_copies, row.producers_down_s, row.consumers_down_s)
+        if row.measured.lost_age_s != (0, 0):
+            age += " before the event" + (" (the beginning of the run)" if row.measured.reaches_back else "")
+        is_present = (
+            row.measured.lost and row.measured.lost_age_s,
+            row.measured.second_copies,
+            row.measured.producers_down_s,
+            row.measured.consumers_down_s,
+        )
         figures = zip(FIGURES[1:], (age, *others), is_present, strict=True)
         return tuple(f"{name}: {text}" for name, text, present in figures if present)
 
@@ -104,7 +109,7 @@ def shown_row(row: Row) -> ShownRow:
     figures = (
         _lost_figure(row),
         _loss_age_figure(row),
-        count(row.second_copies),
+        count(row.measured.second_copies),
         downtime_text(row, PRODUCERS) + _groups_down_suffix(row),
         downtime_text(row, CONSUMERS),
     )
@@ -117,9 +122,9 @@ def _tone_and_label(row: Row) -> tuple[Tone, str]:
     is added to a result without a loss, which is then not green."""
     result = row_result(row)
     tone, label = RESULTS[result]
-    if result is Result.UNPROMISED and row.contradicted_by:
+    if result is Result.UNPROMISED and row.judgement.contradicted_by:
         label = "no loss, but see the audit"
-    elif result is Result.UNPROMISED and row.has_waited_in_window:
+    elif result is Result.UNPROMISED and row.measured.has_waited_in_window:
         label = "no loss, not promised"
     if result.is_survived and (stop := service_stop(row)):
         beginning = "no loss," if tone == "valid" else f"{label};"
@@ -129,36 +134,36 @@ def _tone_and_label(row: Row) -> tuple[Tone, str]:
 
 def _loss_age_figure(row: Row) -> str:
     """Return how old the oldest lost message was at the fault, for a table; a dash if none was lost."""
-    if not row.lost:
+    if not row.measured.lost:
         return NOTHING
-    return "during the event" if row.lost_age_s == (0, 0) else cell(row.lost_age_s, " s")
+    return "during the event" if row.measured.lost_age_s == (0, 0) else cell(row.measured.lost_age_s, " s")
 
 
 def _remark_texts(row: Row) -> Iterator[str]:
     """Yield all that explains the result of an event, beginning with its reason. Some of the texts may be empty."""
     yield row.reason
-    if row.evidence:
-        yield row.evidence.text
-    yield from (row.promise, row.operator, *row.notes)
+    if row.measured.evidence:
+        yield row.measured.evidence.text
+    yield from (row.judgement.promise, row.measured.operator, *row.notes)
     if row.without_procedure:
         yield row.without_procedure.text
-    yield from map(_group_outage_text, row.groups_down)
-    yield from (outage.text for outage in row.further_outages)
+    yield from map(_group_outage_text, row.measured.groups_down)
+    yield from (outage.text for outage in row.measured.further_outages)
     yield samples_text(row)
-    if row.exceeds_downtime:
+    if row.judgement.exceeds_downtime:
         yield "Producers or consumers stalled for longer than --downtime allows."
-    if row.is_excused and row.gates_only_if_named:
+    if row.is_excused and row.policy.gates_only_if_named:
         yield "The limit is your choice, so this event changes the exit code only if --only names it."
     elif row.is_excused:
         yield "This result of the event changes the exit code only if --only names it."
-    if row.redelivered:
-        yield f"{many(row.redelivered, 'delivery')} to consumers repeated an earlier one."
+    if row.measured.redelivered:
+        yield f"{many(row.measured.redelivered, 'delivery')} to consumers repeated an earlier one."
 
 
 def _groups_down_suffix(row: Row) -> str:
     """Return the words that follow the producers' downtime if only some groups of brokers were down; else nothing."""
-    groups = listed(f"{outage.group} for {outage.seconds:.0f} s" for outage in row.groups_down)
-    subject = "one group" if len(row.groups_down) == 1 else "some groups"
+    groups = listed(f"{outage.group} for {outage.seconds:.0f} s" for outage in row.measured.groups_down)
+    subject = "one group" if len(row.measured.groups_down) == 1 else "some groups"
     return groups and f" ({subject} down: {groups})"
 
 
@@ -174,7 +179,7 @@ def _group_outage_text(outage: GroupOutage) -> str:
 
 def duplicates_text(row: Row) -> str:
     """Return the duplicates of a row as a phrase; empty if it has none."""
-    counts = {"stored twice": row.second_copies, "delivered again": row.redelivered}
+    counts = {"stored twice": row.measured.second_copies, "delivered again": row.measured.redelivered}
     figures = ", ".join(f"{number:,} {what}" for what, number in counts.items() if number)
     return figures and f"duplicates: {figures}"
 
@@ -187,20 +192,24 @@ def forecast_text(forecast: Forecast) -> str:
 def shared_promise(rows: Sequence[Row]) -> str:
     """Return the most common sentence about what the settings guarantee, if several events have it; else an empty text.
     A page prints that sentence once above those events instead of repeating it."""
-    promises = Counter(sentence(row.promise) for row in rows if row.promise)
+    promises = Counter(sentence(row.judgement.promise) for row in rows if row.judgement.promise)
     return next((text for text, number in promises.most_common(1) if number > 1), "")
 
 
 def _lost_figure(row: Row) -> str:
     """Return the number of lost messages for a table, such as "3 of 4,020". It is 0 only if the run excludes a loss,
     and else "none proven"."""
-    if row.lost:
-        return f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)
+    if row.measured.lost:
+        return (
+            f"{count(row.measured.lost)} of {count(row.measured.acknowledged)}"
+            if row.measured.acknowledged
+            else count(row.measured.lost)
+        )
     if row.verdict == NOT_TRIED:
         return NOTHING
     if not excludes_loss(row):
         return "none proven"
-    return f"0 of {count(row.acknowledged)}" if row.acknowledged else "0"
+    return f"0 of {count(row.measured.acknowledged)}" if row.measured.acknowledged else "0"
 
 
 def downtime_text(row: Row, who: str) -> str:
@@ -208,13 +217,13 @@ def downtime_text(row: Row, who: str) -> str:
 
     Words such as "until healed" or "no end seen" follow the figure if the stall ended only with the fault, or never.
     """
-    if (interval := row.down_s(who)) is None:
+    if (interval := row.measured.down_s(who)) is None:
         return NOTHING
     if interval[1] is None:
         return f"{cell(interval, ' s')}, no end seen"
     if recovery_s := notable_recovery_s(row, who):
         return f"{cell(interval, ' s')}, until {cell(recovery_s, ' s')} after the healing"
-    if who in row.waited_for_healing:
+    if who in row.measured.waited_for_healing:
         return f"{cell(interval, ' s')}, until healed"
     return cell(interval, " s") if interval[1] else "0 s"
 
@@ -258,7 +267,7 @@ def method_text(assessment: Assessment) -> str:
 
 def skipped_text(rows: Sequence[Row]) -> str:
     """Return a sentence about the events that were not run again with the advice; empty if all were."""
-    events = listed(f"`{row.event}`" for row in rows if row.is_skipped)
+    events = listed(f"`{row.event}`" for row in rows if row.policy.is_skipped)
     return events and f"Not run with the advice: {events}. `--thorough` runs every event."
 
 
@@ -272,7 +281,9 @@ def advice_text(row: Row) -> str:
     if not changes:
         return sentence(advice.text or ("no known setting avoids this loss" if advice.is_unavoidable else "no advice"))
     if advice.is_confirmed:
-        result = "this event lost nothing" if row.lost else "the cluster recovered from this event and lost nothing"
+        result = (
+            "this event lost nothing" if row.measured.lost else "the cluster recovered from this event and lost nothing"
+        )
         texts = [f"With {changes} {result}.", sentence(advice.text)]
     else:
         edits = [change.edit for change in advice.changes]

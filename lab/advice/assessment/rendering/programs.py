@@ -112,7 +112,7 @@ def add_program_risks(candidate: Candidate, cluster_texts: Sequence[str]) -> lis
     if not (table := program_table(candidate)).pairs:
         return [*cluster_texts]
     cluster_texts = [_prepend_phrase("With the lab's clients", cluster_texts[0]), *cluster_texts[1:]]
-    if any(row.lost for row in candidate.rows):
+    if any(row.measured.lost for row in candidate.rows):
         return [*cluster_texts, *_risk_texts(table)]
     return [*_risk_texts(table), *cluster_texts]
 

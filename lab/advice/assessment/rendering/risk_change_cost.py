@@ -95,7 +95,7 @@ def _loss_texts(risks: Risks) -> Iterator[str]:
     failures."""
     table = risks.table
     if table.losing:
-        largest_first = sorted(table.losing, key=lambda row: -(row.lost or 0))
+        largest_first = sorted(table.losing, key=lambda row: -(row.measured.lost or 0))
         yield f"Acknowledged messages are lost {events_phrase(largest_first, _loss_detail)}."
         if other_failures := sentence(summary.failures_without_loss(table)):
             yield other_failures
@@ -122,9 +122,13 @@ def _downtime_texts(risks: Risks) -> Iterator[str]:
         clients = "the lab's clients" if risks.programs.pairs else "clients"
         yield f"In these runs, {clients} waited for up to {wait_text(table.rows)}."
     longest_row = None if wait is None else wait.row
-    reported = [row for row in table.rows if row.exceeds_downtime or row.may_exceed_downtime or row is longest_row]
-    if delayed := [row for row in reported if row.processor_wait_s]:
-        waits = events_phrase(delayed, lambda row: f" ({cell(row.processor_wait_s, ' s')})")
+    reported = [
+        row
+        for row in table.rows
+        if row.judgement.exceeds_downtime or row.judgement.may_exceed_downtime or row is longest_row
+    ]
+    if delayed := [row for row in reported if row.measured.processor_wait_s]:
+        waits = events_phrase(delayed, lambda row: f" ({cell(row.measured.processor_wait_s, ' s')})")
         yield f"The test machine's lack of CPUs added to the downtime {waits}."
 
 
@@ -141,13 +145,17 @@ def _brief_events_phrase(rows: Sequence[Row]) -> str:
 
 def _loss_detail(row: Row) -> str:
     """Return the size of an event's loss and its conditions as a parenthesis: " (412 of 4,020; accepted)"."""
-    details = [f"{count(row.lost)} of {count(row.acknowledged)}" if row.acknowledged else count(row.lost)]
+    details = [
+        f"{count(row.measured.lost)} of {count(row.measured.acknowledged)}"
+        if row.measured.acknowledged
+        else count(row.measured.lost)
+    ]
     if classify_harm(row) is Harm.MISSED_BY_CONSUMERS:
         details.append("missed by consumers")
-    if row.lost_by_promotion:
-        share = "" if row.lost_by_promotion == row.lost else f"{row.lost_by_promotion:,} "
+    if row.measured.lost_by_promotion:
+        share = "" if row.measured.lost_by_promotion == row.measured.lost else f"{row.measured.lost_by_promotion:,} "
         details.append(f"{share}only if you promote a follower")
-    if row.is_accepted:
+    if row.policy.is_accepted:
         details.append("accepted")
     return f" ({'; '.join(details)})"
 

@@ -18,12 +18,16 @@ def _is_stated(candidate: Candidate, row: Row, remark: Remark) -> bool:
     match remark.kind:
         case RemarkKind.SYSTEM | RemarkKind.SIMULATED:
             return True
-        case RemarkKind.OPERATOR if row.needs_promotion and remark.figures:  # the promotion and what belongs to it
+        case RemarkKind.OPERATOR if (
+            row.measured.needs_promotion and remark.figures
+        ):  # the promotion and what belongs to it
             return True
-        case RemarkKind.OPERATOR if remark.text in row.operator:
+        case RemarkKind.OPERATOR if remark.text in row.measured.operator:
             return True
-        case RemarkKind.FAULT_LENGTH if row.waited_for_healing or row.shared_with:  # the row that waited says so
+        case RemarkKind.FAULT_LENGTH if (
+            row.measured.waited_for_healing or row.shared_with
+        ):  # the row that waited says so
             return True
     given = candidate.configuration
-    texts = (*candidate.notes, *given.conditions, *given.without_effect, row.reason, row.overload, *row.notes)
+    texts = (*candidate.notes, *given.conditions, *given.without_effect, row.reason, row.measured.overload, *row.notes)
     return remark.kind in candidate.noted_remarks or any(remark.text in text for text in texts)

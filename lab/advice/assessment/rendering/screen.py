@@ -26,7 +26,7 @@ def render_row(row: Row) -> str:
     """Return the line that is printed when an event has ended: its result with its figures, or with the reason if it
     neither survived nor lost messages."""
     shown = phrases.shown_row(row)
-    details = shown.other_figures if row.lost or row_result(row).is_survived else (row.reason,)
+    details = shown.other_figures if row.measured.lost or row_result(row).is_survived else (row.reason,)
     return visible_line("; ".join(filter(None, (f"{row.title}: {shown.headline}", *details))))
 
 

@@ -71,8 +71,8 @@ def events_table(
 def _total_duplicates_text(rows: Sequence[Row]) -> str:
     """Return a sentence with the sums of the duplicates in these events."""
     totals = {
-        "stored twice": sum(row.second_copies or 0 for row in rows),
-        "delivered again": sum(row.redelivered or 0 for row in rows),
+        "stored twice": sum(row.measured.second_copies or 0 for row in rows),
+        "delivered again": sum(row.measured.redelivered or 0 for row in rows),
     }
     figures = ", ".join(f"{total:,} {kind}" for kind, total in totals.items() if total)
     return f"Duplicates in {len(rows)} events: {figures}."
@@ -85,10 +85,10 @@ def row_cells(row: Row) -> tuple[str, str, str]:
 
 def _downtime_cell(row: Row, who: str) -> str:
     """Return the downtime of the producers or the consumers (`who`) for a table, with the marks of its footnotes."""
-    if (interval := row.down_s(who)) is None:
+    if (interval := row.measured.down_s(who)) is None:
         return NOTHING
-    marks = UNTIL_HEALED if who in row.waited_for_healing else ""
-    marks += ONE_GROUP if who == PRODUCERS and row.groups_down else ""
+    marks = UNTIL_HEALED if who in row.measured.waited_for_healing else ""
+    marks += ONE_GROUP if who == PRODUCERS and row.measured.groups_down else ""
     return f"{cell(interval, ' s')} {marks}".strip()
 
 
@@ -102,16 +102,16 @@ def _events_by_remark(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> 
     so it stands once below the table."""
     events: dict[str, list[str]] = {}
     for row in rows:
-        if row.is_applicable and row.reason and not _is_failure(row):
+        if row.policy.is_applicable and row.reason and not _is_failure(row):
             events.setdefault(cause_line(row, settings), []).append(row.event)
     return events
 
 
 def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
     """Yield the explanation of each mark that the downtimes of these events have."""
-    if any(row.waited_for_healing for row in rows):
+    if any(row.measured.waited_for_healing for row in rows):
         yield f"{UNTIL_HEALED} includes the time until the lab ended the fault"
-    if any(row.groups_down for row in rows):
+    if any(row.measured.groups_down for row in rows):
         yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
 
 
@@ -119,7 +119,7 @@ def _further_outage_texts(rows: Sequence[Row]) -> Iterator[str]:
     """Yield a line for each outage that no cell shows, after the events whose runs had it."""
     events_by_outage: dict[str, list[str]] = {}
     for row in rows:
-        for outage in row.further_outages:
+        for outage in row.measured.further_outages:
             events_by_outage.setdefault(outage.text, []).append(row.event)
     yield from (f"{listed(dict.fromkeys(events))}: {text}" for text, events in events_by_outage.items())
 

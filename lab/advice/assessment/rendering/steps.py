@@ -54,14 +54,14 @@ def advised_results(candidate: Candidate, event: str) -> list[tuple[str, AdviceS
         (LABELS[step.goal] if len(steps) > 1 else "", step, row)
         for step in steps
         for row in step.rows
-        if row.event == event and row.is_applicable and not row.is_skipped
+        if row.event == event and row.policy.is_applicable and not row.policy.is_skipped
     ]
 
 
 def worsening_label(candidate: Candidate, event: str) -> str:
     """Return the words that mark an event which got worse with the advice. If it had lost messages before, only its
     downtime can have got worse."""
-    has_lost = any(row.lost for row in candidate.rows if row.event == event)
+    has_lost = any(row.measured.lost for row in candidate.rows if row.event == event)
     return "But down for longer" if has_lost else "Worse with the advice"
 
 
@@ -150,7 +150,7 @@ def step_remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
     texts = [] if step.goal is Goal.SERVERS_ALONE else [*_remaining_problem_texts(candidate, step)]
     texts += step_defect_texts(candidate, step)
     texts += _missing_alternative_texts(candidate, step)
-    skipped = [row.event for row in step.rows if row.is_skipped]
+    skipped = [row.event for row in step.rows if row.policy.is_skipped]
     tried = [row.event for row in step.rows if row.verdict != NOT_TRIED]
     if skipped:
         is_shorter = 0 < len(tried) < len(skipped)
@@ -188,7 +188,7 @@ def brief_step_texts(candidate: Candidate, step: AdviceStep) -> list[str]:
 
 def _unhelped_rows(candidate: Candidate) -> list[Row]:
     """Return the events against whose loss the lab has found no change, and that were not run with the advice."""
-    advised_events = {row.event for row in candidate.advised_rows if not row.is_skipped}
+    advised_events = {row.event for row in candidate.advised_rows if not row.policy.is_skipped}
     return [
         row
         for row in candidate.rows
@@ -225,7 +225,7 @@ def _remaining_problem_texts(candidate: Candidate, step: AdviceStep) -> Iterator
         elif problem is RemainingProblem.FAILURE:
             yield f"It still fails {when_clause(row)}: {sentence(row.reason)}"
         else:
-            stalls.setdefault((problem, row.waited_for_healing), []).append(row)
+            stalls.setdefault((problem, row.measured.waited_for_healing), []).append(row)
     for (problem, who), rows in stalls.items():
         stall = f"{events_phrase(rows)}, {listed(who)} stall until the fault ends"
         if problem in _STALLS:
@@ -237,8 +237,8 @@ def _remaining_problem_texts(candidate: Candidate, step: AdviceStep) -> Iterator
 def _loss_comparison(candidate: Candidate, row: Row) -> str:
     """Return how many messages an event lost with and without the advice, as a parenthesis: " (3 instead of 412)". It
     is empty unless the event lost a different number without it."""
-    before = next((original.lost for original in candidate.rows if original.event == row.event), None)
-    return f" ({row.lost:,} instead of {before:,})" if before and before != row.lost else ""
+    before = next((original.measured.lost for original in candidate.rows if original.event == row.event), None)
+    return f" ({row.measured.lost:,} instead of {before:,})" if before and before != row.measured.lost else ""
 
 
 def _worsening_texts(step: AdviceStep, rows: Sequence[Row]) -> list[str]:
@@ -259,7 +259,7 @@ def _single_run_suffix(step: AdviceStep, rows: Sequence[Row]) -> str:
     """Return " (one run)" or " (one run each)" if these events were run only once with a step of the advice, so that
     the difference may be chance; else nothing."""
     events = {row.event for row in rows}
-    if any(row.downtime_samples > 1 for row in step.rows if row.event in events):
+    if any(row.measured.downtime_samples > 1 for row in step.rows if row.event in events):
         return ""
     return " (one run each)" if len(rows) > 1 else " (one run)"
 

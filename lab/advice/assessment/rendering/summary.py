@@ -82,7 +82,7 @@ def headline(assessment: Assessment) -> str:
     if omitted := len(assessment.omitted_events):
         limits += f"; {many(omitted, 'event was', 'events were')} not tried"
     cured = [candidate for candidate in assessment.candidates if candidate.name in cured_names]
-    if skipped := len({row.event for candidate in cured for row in candidate.advised_rows if row.is_skipped}):
+    if skipped := len({row.event for candidate in cured for row in candidate.advised_rows if row.policy.is_skipped}):
         limits += f"; {many(skipped, 'event was', 'events were')} not run with those settings"
     return f"In these runs, only {quoted(cured_names)} with changed settings was safe throughout{limits}. {verdict}"
 
@@ -159,7 +159,9 @@ def loss_stall_and_advice_texts(candidate: Candidate, *, is_interrupted: bool = 
 
 def contradicted_forecast_texts(candidate: Candidate) -> list[str]:
     """Return sentences about each row that did worse than the audit had expected."""
-    return [f"`{row.event}`: {row.against_forecast}" for row in candidate.rows if row.against_forecast]
+    return [
+        f"`{row.event}`: {row.judgement.against_forecast}" for row in candidate.rows if row.judgement.against_forecast
+    ]
 
 
 def missing_result_texts(candidate: Candidate) -> list[str]:
@@ -185,9 +187,9 @@ def condition_texts(candidate: Candidate) -> list[str]:
     upgrade, assumed settings, overloaded runs, and simulation."""
     given = candidate.configuration
     lines = [*given.topic_lines, *upgrade_texts(candidate), *given.conditions, *given.without_effect]
-    if overloaded := [row for row in candidate.rows if row.overload]:
+    if overloaded := [row for row in candidate.rows if row.measured.overload]:
         others = f" So it was in {many(len(overloaded) - 1, 'more event')}." if overloaded[1:] else ""
-        lines.append(f"`{overloaded[0].event}`: {overloaded[0].overload}{others}")
+        lines.append(f"`{overloaded[0].event}`: {overloaded[0].measured.overload}{others}")
     lines += filter(None, [candidate.topic_choice])
     if candidate.configuration.tables.get("simulated"):
         lines.append("These runs were simulated in virtual time; no real server, disk or network took part.")
@@ -243,7 +245,7 @@ def losses_text(table: Table) -> str:
     events = "one event" if decided == 1 else many(decided, "event")
     events += " with a result" if decided < len(table.applicable) else " tried"
     other_failures = failures_without_loss(table)
-    if losing := sorted(table.losing, key=lambda row: -(row.lost or 0)):
+    if losing := sorted(table.losing, key=lambda row: -(row.measured.lost or 0)):
         share = f"{len(losing) if len(losing) < decided else 'each'} of " if decided > 1 else ""
         where = "; ".join(filter(None, (events_phrase(losing, _damage_detail), other_failures)))
         return f"Acknowledged messages were lost in {share}the {events}: {where}."
@@ -261,7 +263,7 @@ def _guarantee_clause(table: Table) -> str:
     if table.at_risk:
         return f"but sends were acknowledged too early {events_phrase(table.at_risk)}, and so were at risk"
     where = "" if len(table.lucky) == len(table.valid) else f" {events_phrase(table.lucky)}"
-    if any(row.contradicted_by or row.has_waited_in_window for row in table.lucky):
+    if any(row.judgement.contradicted_by or row.measured.has_waited_in_window for row in table.lucky):
         return f"but that is not guaranteed{where}"
     return f"but that may have been luck{where}: the settings do not promise it"
 
@@ -281,11 +283,11 @@ def failures_without_loss(table: Table) -> str:
 def _damage_detail(row: Row) -> str:
     """Return the harm of an invalid event as a parenthesis: the number of its lost messages, or else what its first
     failed check found. It is empty if there is neither."""
-    if row.lost:
+    if row.measured.lost:
         missed = " that consumers missed" if classify_harm(row) is Harm.MISSED_BY_CONSUMERS else ""
-        promotion = ", only if you promote a follower" if row.lost_by_promotion == row.lost else ""
-        return f" ({many(row.lost, 'message')}{missed}{promotion})"
-    return f" ({row.findings[0]})" if row.findings and not row.never_recovered else ""
+        promotion = ", only if you promote a follower" if row.measured.lost_by_promotion == row.measured.lost else ""
+        return f" ({many(row.measured.lost, 'message')}{missed}{promotion})"
+    return f" ({row.judgement.findings[0]})" if row.judgement.findings and not row.measured.never_recovered else ""
 
 
 def _stalls_text(rows: Sequence[Row]) -> str:
@@ -294,14 +296,14 @@ def _stalls_text(rows: Sequence[Row]) -> str:
     producers = _stall_clauses(PRODUCERS, rows)
     consumers = _stall_clauses(CONSUMERS, rows)
     texts = [*producers, *consumers] or ["how long the service stalls was not measured"]
-    if partial := [row for row in rows if row.groups_down]:
+    if partial := [row for row in rows if row.measured.groups_down]:
         texts.append(f"{events_phrase(partial)}, one group was down and the cluster went on acknowledging")
     if exceeding := len(Table(rows).too_slow):
         texts.append(f"{many(exceeding, 'event')} exceeded the allowed downtime")
-    if delayed := [row for row in rows if row.processor_wait_s]:
-        waits = events_phrase(delayed, lambda row: f" (up to {row.processor_wait_s:.0f} s)")
+    if delayed := [row for row in rows if row.measured.processor_wait_s]:
+        waits = events_phrase(delayed, lambda row: f" (up to {row.measured.processor_wait_s:.0f} s)")
         texts.append(f"the test machine's lack of CPUs added to the stall {waits}")
-    if operated := [row for row in rows if row.operator]:
+    if operated := [row for row in rows if row.measured.operator]:
         texts.append(f"an operator has to act {events_phrase(operated)}; the lab did so within seconds")
     return " ".join(map(sentence, texts))
 
@@ -314,7 +316,7 @@ def _stall_clauses(who: str, rows: Sequence[Row]) -> list[str]:
         return [f"{who} stalled until the run ended {events_phrase(downtime.endless)}"]
     waiting = downtime.until_healed
     events = events_phrase(
-        waiting, lambda row: f" (a stall of {cell(row.down_s(who), ' s')}{_fault_length_suffix(row)})"
+        waiting, lambda row: f" (a stall of {cell(row.measured.down_s(who), ' s')}{_fault_length_suffix(row)})"
     )
     texts = [f"{events}, {who} resume only after the fault has ended"] if waiting else []
     if downtime.longest and downtime.longest[0]:
@@ -326,7 +328,7 @@ def _stall_clauses(who: str, rows: Sequence[Row]) -> list[str]:
 
 def _fault_length_suffix(row: Row) -> str:
     """Return the words that say how long an event's fault lasted; empty if that is not known."""
-    return f" for a fault of {row.fault_s:.0f} s" if row.fault_s else ""
+    return f" for a fault of {row.measured.fault_s:.0f} s" if row.measured.fault_s else ""
 
 
 def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
@@ -347,6 +349,6 @@ def what_to_do(candidate: Candidate, *, is_interrupted: bool = False) -> str:
     fixes |= {finding.kind: finding.change for finding in candidate.untested_code if finding.is_error}
     if fixes and state in (AdviceState.NOT_NEEDED, AdviceState.ONLY_AT_RISK):
         return f"The runs lost nothing, but the audit calls for a change: {'; '.join(fixes.values())}."
-    if fixes and any(row.breakdown for row in candidate.rows):
+    if fixes and any(row.judgement.breakdown for row in candidate.rows):
         return f"The audit calls for a change: {'; '.join(fixes.values())}."
     return _WITHOUT_ADVICE[state]

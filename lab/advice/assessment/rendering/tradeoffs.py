@@ -77,7 +77,7 @@ def _tradeoff_line(name: str, rows: Sequence[Row], latency: Sequence[Spread]) ->
     stalls of its producers, and its latency figures."""
     rows_by_result: dict[str, list[Row]] = {}
     for row in rows:
-        if row.is_applicable and not row.is_skipped:
+        if row.policy.is_applicable and not row.policy.is_skipped:
             rows_by_result.setdefault(_RESULTS[row_result(row, with_limit=False)], []).append(row)
     clauses = [f"{result} in {_names_or_count(rows_by_result[result])}" for result in sorted(rows_by_result)]
     if operated := Table(rows).needing_operator:
@@ -93,7 +93,7 @@ def _producer_stalls_cell(rows: Sequence[Row]) -> str:
     unbounded = {"until the run ended": downtime.endless, "until the fault ends": downtime.until_healed}
     clauses = [f"{how_long} in {_names_or_count(where)}" for how_long, where in unbounded.items() if where]
     if downtime.longest:
-        operator = ", without your operator's time" if any(row.needs_promotion for row in rows) else ""
+        operator = ", without your operator's time" if any(row.measured.needs_promotion for row in rows) else ""
         clauses.append(f"{'otherwise ' if clauses else ''}up to {cell(downtime.longest[0], ' s')}{operator}")
     return "; ".join(clauses) or NOTHING
 

@@ -196,7 +196,9 @@ class AdviceRuns:
             return name in self.searches and self.searches[name].last_changes == self.steps[goal].changes
         if self.steps[goal].changes == SPREAD:  # no other event depends on the placement
             return event.spread is not None
-        was_at_risk = goal_of(event) is goal and name in self._baseline_rows and self._baseline_rows[name].is_at_risk
+        was_at_risk = (
+            goal_of(event) is goal and name in self._baseline_rows and self._baseline_rows[name].measured.is_at_risk
+        )
         return was_at_risk or name in self._downtime_events(goal) or name in self.events_to_cure(goal)
 
     def events_to_cure(self, goal: Goal) -> list[str]:
@@ -266,7 +268,7 @@ class AdviceRuns:
     def _curable_stalls(self) -> list[str]:
         """The names of the events in which clients waited for a failed node or zone, although a change against that is
         known."""
-        waited = {name for name, row in self._baseline_rows.items() if row.waited_for_healing}
+        waited = {name for name, row in self._baseline_rows.items() if row.measured.waited_for_healing}
         return [event.name for event in self._events if event.name in waited and self._can_keep_serving(event)]
 
     def _can_keep_serving(self, event: Event) -> bool:

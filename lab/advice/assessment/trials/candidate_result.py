@@ -127,12 +127,17 @@ def _advised_row(candidate: CandidateRuns, goal: Goal, cell: EventCell, baseline
     if cell.plan is None or candidate.advice.runs_event_with_step(goal, cell.event) or row.verdict != NOT_TRIED:
         return row
     baseline = candidate.baseline
-    broke_promise = cell.event.is_promised(baseline.claims) and not baseline_row.is_promised
+    broke_promise = cell.event.is_promised(baseline.claims) and not baseline_row.judgement.is_promised
     has_same_mode = cell.variant.plan.cluster.mode == baseline.plan.cluster.mode
     baseline_agrees = baseline_row.verdict == VALID and not broke_promise and has_same_mode
-    audit_objects = row.contradicted_by or (row.forecast and row.forecast.loss)
+    audit_objects = row.judgement.contradicted_by or (row.judgement.forecast and row.judgement.forecast.loss)
     is_promised = baseline_agrees and cell.event.is_promised(cell.variant.claims) and not audit_objects
-    return replace(row, reason=SKIPPED, is_skipped=True, is_promised=is_promised)
+    return replace(
+        row,
+        reason=SKIPPED,
+        judgement=replace(row.judgement, is_promised=is_promised),
+        policy=replace(row.policy, is_skipped=True),
+    )
 
 
 def _forecast_costs(
@@ -148,7 +153,7 @@ def _forecast_costs(
     for event in candidate.all_events:
         if event.name in (*COST_OF_DISK, *COST_OF_COPIES) and event.name not in tried:
             cost = expected_cost(event, before.claims, advised.claims)
-            if cost is not None and candidate.cell(event, advised).is_applicable:
+            if cost is not None and candidate.cell(event, advised).policy.is_applicable:
                 yield cost
 
 
@@ -171,7 +176,7 @@ def _last_advised_rows(steps: Sequence[AdviceStep]) -> list[Row]:
     """Return one result for each event: the one with the most advice that it was run with. Each of the `steps` adds
     changes to the one before. An event that was run with none gets its skipped result of the last step."""
     rows_by_event = zip(*(step.rows for step in reversed(steps)), strict=True)
-    return [next((row for row in rows if not row.is_skipped), rows[0]) for rows in rows_by_event]
+    return [next((row for row in rows if not row.policy.is_skipped), rows[0]) for rows in rows_by_event]
 
 
 def _describe_change(candidate: CandidateRuns, setting: str, value: str) -> Change:

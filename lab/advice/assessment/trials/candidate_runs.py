@@ -247,7 +247,11 @@ class CandidateRuns:
         producers_spread_s = timer_spread_s(cell.variant.target)
         consumers_spread_s = max(producers_spread_s, cell.variant.claims.redelivery_s or 0.0)
         spread_s = {PRODUCERS: producers_spread_s, CONSUMERS: consumers_spread_s}
-        return replace(row, is_accepted=self._gate.accepts(cell.event), timer_spread_s=spread_s)
+        return replace(
+            row,
+            measured=replace(row.measured, timer_spread_s=spread_s),
+            policy=replace(row.policy, is_accepted=self._gate.accepts(cell.event)),
+        )
 
     def _new_cell(self, event: Event, variant: Variant) -> EventCell:
         """Build the record (the cell) for running an event on the cluster `variant`, with its plan and the name of its
@@ -303,7 +307,7 @@ class CandidateRuns:
         decided = [rows_by_run[id(run)] for run in ended if run.has_result]
         sampled_s = tuple(longest_down_s(rows_by_run[id(run)]) for run in row_runs.all_runs if run.is_sample)
         row = merge_downtimes(merge_rows(worst, others), decided)
-        row = replace(row, sampled_down_s=sampled_s)
+        row = replace(row, measured=replace(row.measured, sampled_down_s=sampled_s))
         if cell.event.without_procedure and (procedure := cell.variant.claims.return_procedure):
             row = replace(row, without_procedure=result_without_procedure(procedure, row_runs.run_without_procedure()))
         return require_samples(row, row_runs.missing_samples())
@@ -313,10 +317,12 @@ class CandidateRuns:
         interrupted."""
         row = untried_row(cell.event, cell.cell.obstacle or INTERRUPTED, is_applicable=cell.is_applicable)
         if not cell.cell.obstacle:  # its run may yet lose messages, which count for most events
-            row = replace(row, gates_only_loss=False)
+            row = replace(row, policy=replace(row.policy, gates_only_loss=False))
         if cell.is_applicable:
             row = self.audited.add_forecast(row, cell.event, cell.variant.changes)
-        return replace(row, is_accepted=self._gate.accepts(cell.event), is_left_out=cell.is_left_out)
+        return replace(
+            row, policy=replace(row.policy, is_accepted=self._gate.accepts(cell.event), is_left_out=cell.is_left_out)
+        )
 
     def _annotated_row(self, cell: EventCell, row_run: RowRun) -> Row:
         """Return the result of one run of an event, with notes on how the lab has set that run up."""
@@ -325,7 +331,9 @@ class CandidateRuns:
         notes = [*row.notes, *cell.event.setup_notes(cell.variant.target), *row_run.notes]
         if cell.plan is not None:
             notes += _load_notes(cell.plan, usual_rate=cell.variant.plan.load.rate)
-        downtime_includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
+        downtime_includes_start = (
+            row.measured.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.measured.stalls
+        )
         if downtime_includes_start and outcome.ran and (start_note := advisor_of(self.baseline.plan).start_note):
             notes.append(start_note)
         return replace(row, notes=tuple(notes), is_resumed=row_run.is_resumed, shared_with=row_run.shared_with)

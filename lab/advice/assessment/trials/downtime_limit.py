@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from checkers.results.summary import Interval, outage_text
-from lab.advice.assessment.result import CONSUMERS, UNKNOWN, VALID, Row
+from lab.advice.assessment.result import CONSUMERS, VALID, Row
 from lab.advice.assessment.trials.operator_steps import has_waited_for_promotion
 from lab.advice.events.event import Event
 from lab.advice.events.observed import ObservedFault
@@ -17,30 +17,36 @@ def apply_downtime_limit(event: Event, row: Row, faults: Mapping[str, ObservedFa
     and so does one that exceeds the limit only by the time for which a node waited for a CPU or the machine stalled.
     So does one that lasted until the lab promoted a follower, since a human operator may take any time.
     """
-    stalls = [interval for interval in (row.producers_down_s, _consumers_stall(event, row)) if interval is not None]
-    stalls += row.unrelated_down_s
-    if any(lower - row.processor_wait_s - row.machine_stalled_s > allowed_s for lower, _ in stalls):
-        return replace(row, exceeds_downtime=True)
-    if row.stalls:
-        return replace(row, exceeds_downtime=True, notes=(*row.notes, "Such a stall exceeds every limit."))
+    stalls = [
+        interval for interval in (row.measured.producers_down_s, _consumers_stall(event, row)) if interval is not None
+    ]
+    stalls += row.measured.unrelated_down_s
+    if any(lower - row.measured.processor_wait_s - row.measured.machine_stalled_s > allowed_s for lower, _ in stalls):
+        return replace(row, judgement=replace(row.judgement, exceeds_downtime=True))
+    if row.measured.stalls:
+        return replace(
+            row,
+            notes=(*row.notes, "Such a stall exceeds every limit."),
+            judgement=replace(row.judgement, exceeds_downtime=True),
+        )
     if row.verdict != VALID:
         return row
     if not stalls:
-        return _mark_undecided(row, "No stall of the clients was measured, so --downtime cannot be judged.")
+        return row.undecided_by_downtime("No stall of the clients was measured, so --downtime cannot be judged.")
     if has_waited_for_promotion(faults):
-        return _mark_undecided(
-            row, "Clients stalled until the lab promoted a follower. Your operator may take longer than --downtime."
+        return row.undecided_by_downtime(
+            "Clients stalled until the lab promoted a follower. Your operator may take longer than --downtime."
         )
     if doubtful := [interval for interval in stalls if interval[1] is None or interval[1] > allowed_s]:
         length = outage_text(doubtful[0], 1)
-        if row.processor_wait_s:
-            length += f" while a node waited for a CPU for {row.processor_wait_s:.1f} s"
-        elif row.machine_stalled_s:
-            length += f" in a run in which this machine stalled for {row.machine_stalled_s:.1f} s"
-        return _mark_undecided(row, f"Clients stalled for {length}, which may be more than --downtime allows.")
+        if row.measured.processor_wait_s:
+            length += f" while a node waited for a CPU for {row.measured.processor_wait_s:.1f} s"
+        elif row.measured.machine_stalled_s:
+            length += f" in a run in which this machine stalled for {row.measured.machine_stalled_s:.1f} s"
+        return row.undecided_by_downtime(f"Clients stalled for {length}, which may be more than --downtime allows.")
     if any(fault.reaction.consumers is False for fault in faults.values()):
-        return _mark_undecided(
-            row, "Clients stalled until the fault was healed, which may be more than --downtime allows."
+        return row.undecided_by_downtime(
+            "Clients stalled until the fault was healed, which may be more than --downtime allows."
         )
     return row
 
@@ -48,12 +54,8 @@ def apply_downtime_limit(event: Event, row: Row, faults: Mapping[str, ObservedFa
 def _consumers_stall(event: Event, row: Row) -> Interval | None:
     """Return the bounds of the consumers' downtime, without an absence whose length the lab has chosen to exceed a
     limit of the topic."""
-    if row.consumers_down_s is None or not event.keeps_consumers_away:
-        return row.consumers_down_s
-    return max(0.0, row.consumers_down_s[0] - row.until_healing_s.get(CONSUMERS, 0.0)), row.own_wait_s(CONSUMERS)
-
-
-def _mark_undecided(row: Row, reason: str) -> Row:
-    """Return the result of a run with the verdict unknown, since it is unclear whether its downtime exceeds --downtime.
-    `reason` says why."""
-    return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="", may_exceed_downtime=True)
+    if row.measured.consumers_down_s is None or not event.keeps_consumers_away:
+        return row.measured.consumers_down_s
+    return max(
+        0.0, row.measured.consumers_down_s[0] - row.measured.until_healing_s.get(CONSUMERS, 0.0)
+    ), row.measured.own_wait_s(CONSUMERS)

@@ -58,7 +58,7 @@ def _producers_down_s(fault: ObservedFault) -> float:
 def times_until_healing(row: Row, observed: Observed, lasting: Sequence[ObservedFault]) -> dict[str, float]:
     """Return for producers and consumers how many seconds of their downtime they only waited for the lab to end the
     `lasting` faults. Clients that resumed by themselves have no entry."""
-    waiting = set(row.waited_for_healing)
+    waiting = set(row.measured.waited_for_healing)
     if row.victim is Victim.ALL_BROKERS:
         waiting |= {PRODUCERS, CONSUMERS}
     elif row.victim is Victim.CONSUMER:
@@ -70,7 +70,7 @@ def times_until_healing(row: Row, observed: Observed, lasting: Sequence[Observed
     return {
         who: _time_until_healing_s(downtime, spans[who], lasting)
         for who in (PRODUCERS, CONSUMERS)
-        if (downtime := row.down_s(who)) and lasting and who in waiting
+        if (downtime := row.measured.down_s(who)) and lasting and who in waiting
     }
 
 

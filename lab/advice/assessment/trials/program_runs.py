@@ -82,7 +82,7 @@ class ProgramRuns:
             skipped_at_start=len(most_skipping.figures.skipped_at_start),
             start_reason=next(start_reasons, ""),
             is_start_accepted=CONSUMER_START in self._gate.accepted,
-            left_out=tuple(row.event for row in rows if row.programs is None and row.is_applicable),
+            left_out=tuple(row.event for row in rows if row.programs is None and row.policy.is_applicable),
             notes=(OWN_TOPIC,) if self._application.creates_topic else (),
         )
         return replace(candidate, rows=tuple(rows), programs=programs)

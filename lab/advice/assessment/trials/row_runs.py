@@ -160,7 +160,7 @@ class RowRuns:
             build_row(event, self.event_cell.variant.claims, outcome, command="", downtime_s=None)
             for outcome in outcomes
         ]
-        if not any(row.verdict == VALID for row in rows) or any(row.stalls for row in rows):
+        if not any(row.verdict == VALID for row in rows) or any(row.measured.stalls for row in rows):
             return 0
         wanted = samples_wanted(event, max(map(longest_down_s, rows)), self.downtime_s)
         return max(0, wanted - sum(row_run.is_sample for row_run in ended))

@@ -18,7 +18,10 @@ from lab.advice.assessment.result import (
     PRODUCERS,
     UNKNOWN,
     VALID,
+    Judgement,
+    Measurement,
     OtherRun,
+    Policy,
     Result,
     Row,
     RowVerdict,
@@ -91,9 +94,11 @@ def untried_row(event: Event, reason: str, *, is_applicable: bool = True) -> Row
         event.title,
         NOT_TRIED,
         reason,
-        is_applicable=is_applicable,
-        gates_only_loss=event.gates_only_loss,
-        gates_only_if_named=event.gates_only_if_named,
+        policy=Policy(
+            is_applicable=is_applicable,
+            gates_only_loss=event.gates_only_loss,
+            gates_only_if_named=event.gates_only_if_named,
+        ),
     )
 
 
@@ -106,9 +111,13 @@ def build_row(event: Event, claims: Claims, outcome: Outcome, command: str, down
     observed = observed_in(outcome)
     lasting = lasting_faults(event, observed.faults)
     row = _measured_row(event, claims, outcome, observed)
-    row = replace(row, command=command, until_healing_s=times_until_healing(row, observed, lasting))
+    row = replace(
+        row,
+        command=command,
+        measured=replace(row.measured, until_healing_s=times_until_healing(row, observed, lasting)),
+    )
     has_failed_over = not any(fault.reaction.failover is False for fault in lasting)
-    if outcome.refusal and not lost_count(outcome) and row.stalls and not has_failed_over:
+    if outcome.refusal and not lost_count(outcome) and row.measured.stalls and not has_failed_over:
         row = _mark_breakdown(row, Result.NO_FAILOVER, outcome)
     if downtime_s is None:
         return row
@@ -131,49 +140,48 @@ def _measured_row(event: Event, claims: Claims, outcome: Outcome, observed: Obse
         event=event.name,
         title=event.title,
         victim=event.victim,
-        gates_only_loss=event.gates_only_loss,
-        gates_only_if_named=event.gates_only_if_named,
-        # the verdict
         verdict=verdict,
         reason="" if is_valid else reason_text(outcome),
-        findings=failed_check_clauses(outcome),
-        is_decided=is_fully_decided(outcome),
-        is_promised=promised.holds if is_valid else None,
-        promise=promised.why if is_valid else "",
-        evidence=evidence,
-        # messages
-        acknowledged=outcome.acknowledged,
-        lost=None if proven_missing_count(outcome) is None else lost,
-        lost_age_s=_oldest_loss_age_s(outcome),
-        lost_by_promotion=by_promotion,
-        never_handled=outcome.never_handled or 0,
-        removed_by_limit=removed_by_limit(outcome),
-        reaches_back=loss_reaches_back(outcome, faults),
-        causes=tuple(outcome.causes),
-        known_losses=outcome.known_losses,
-        second_copies=outcome.second_copies,
-        redelivered=outcome.redelivered,
-        # the service
-        fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
-        producers_down_s=outcome.rto_s,
-        consumers_down_s=outcome.consumer_rto_s,
-        further_outages=tuple(other_outages(event, outcome, observed)),
-        groups_down=group_outages(event, observed),
-        waited_for_healing=waited,
-        stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
-        never_recovered=never_recovered(outcome),
-        timeline=build_timeline(outcome),
-        # how the run went
-        operator=operator_text(faults, claims, event.operated(claims), by_promotion),
-        needs_promotion=bool(promoted_nodes(faults)),
-        waited_for_promotion=have_producers_waited_for_promotion(faults),
-        handover=None if event.victim is Victim.ALL_BROKERS else roll_handover(faults),
-        processor_wait_s=longest_processor_wait(faults).get("s", 0.0),
-        overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
         notes=tuple(row_notes(event, outcome, observed, claims)),
         remarks=outcome.remarks,
-        machine_stalled_s=outcome.check(RECOVERY).figure(STALLED_METRIC) or 0.0,
         report=None if outcome.report is None else Path(outcome.report),
+        measured=Measurement(
+            evidence=evidence,
+            acknowledged=outcome.acknowledged,
+            lost=None if proven_missing_count(outcome) is None else lost,
+            lost_age_s=_oldest_loss_age_s(outcome),
+            lost_by_promotion=by_promotion,
+            never_handled=outcome.never_handled or 0,
+            removed_by_limit=removed_by_limit(outcome),
+            reaches_back=loss_reaches_back(outcome, faults),
+            causes=tuple(outcome.causes),
+            known_losses=outcome.known_losses,
+            second_copies=outcome.second_copies,
+            redelivered=outcome.redelivered,
+            fault_s=max((fault.lasted_s for fault in lasting), default=0.0),
+            producers_down_s=outcome.rto_s,
+            consumers_down_s=outcome.consumer_rto_s,
+            further_outages=tuple(other_outages(event, outcome, observed)),
+            groups_down=group_outages(event, observed),
+            waited_for_healing=waited,
+            stalls=PRODUCERS in waited and event.victim is not Victim.ALL_BROKERS,
+            never_recovered=never_recovered(outcome),
+            timeline=build_timeline(outcome),
+            operator=operator_text(faults, claims, event.operated(claims), by_promotion),
+            needs_promotion=bool(promoted_nodes(faults)),
+            waited_for_promotion=have_producers_waited_for_promotion(faults),
+            handover=None if event.victim is Victim.ALL_BROKERS else roll_handover(faults),
+            processor_wait_s=longest_processor_wait(faults).get("s", 0.0),
+            overload=" ".join(texts_of(outcome.sentences_of(SentenceKind.OVERLOAD))),
+            machine_stalled_s=outcome.check(RECOVERY).figure(STALLED_METRIC) or 0.0,
+        ),
+        judgement=Judgement(
+            findings=failed_check_clauses(outcome),
+            is_decided=is_fully_decided(outcome),
+            is_promised=promised.holds if is_valid else None,
+            promise=promised.why if is_valid else "",
+        ),
+        policy=Policy(gates_only_loss=event.gates_only_loss, gates_only_if_named=event.gates_only_if_named),
     )
 
 
@@ -205,7 +213,12 @@ def _mark_breakdown(row: Row, result: Result, outcome: Outcome) -> Row:
     cause is a mistake that the lab has copied from the user's files, and the reason quotes the server's log line."""
     what = "Not all nodes joined the cluster" if result is Result.NO_START else "No other node took over"
     reason = f"{what}: {outcome.refusal}."
-    return replace(row, verdict=INVALID, breakdown=result, reason=reason, is_promised=None, promise="")
+    return replace(
+        row,
+        verdict=INVALID,
+        reason=reason,
+        judgement=replace(row.judgement, breakdown=result, is_promised=None, promise=""),
+    )
 
 
 def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
@@ -218,7 +231,7 @@ def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
     def gravest_first(row: Row) -> tuple[bool, bool]:
         """Return a sort key that puts a failed gate first, and then a doubtful downtime if `worst` is valid."""
         fails_gate = row.result.gate == INVALID
-        has_doubtful_downtime = worst.verdict == VALID and row.may_exceed_downtime
+        has_doubtful_downtime = worst.verdict == VALID and row.judgement.may_exceed_downtime
         return not fails_gate, not has_doubtful_downtime
 
     row, *others = sorted([worst, *others], key=gravest_first)
@@ -236,13 +249,16 @@ def merge_rows(worst: Row, others: Sequence[Row]) -> Row:
 def _carry_over_risk(row: Row, others: Sequence[Row]) -> Row:
     """Return `row`, the result of a run, marked as at risk and not guaranteed if it is valid but one of the `others`,
     further runs of its event, has acknowledged sends too early. Else return it as it is."""
-    risky = next((other for other in others if other.is_at_risk), None)
-    if risky is None or row.verdict != VALID or row.is_at_risk:
+    risky = next((other for other in others if other.measured.is_at_risk), None)
+    if risky is None or row.verdict != VALID or row.measured.is_at_risk:
         return row
     return replace(
         row,
-        evidence=risky.evidence,
-        is_promised=False,
-        promise=_PROMISE_NOT_KEPT if row.is_promised else row.promise,
         notes=(*row.notes, _RISK_OF_OTHER_RUN),
+        measured=replace(row.measured, evidence=risky.measured.evidence),
+        judgement=replace(
+            row.judgement,
+            is_promised=False,
+            promise=_PROMISE_NOT_KEPT if row.judgement.is_promised else row.judgement.promise,
+        ),
     )

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, UNKNOWN, VALID, Row
+from lab.advice.assessment.result import CONSUMERS, PRODUCERS, VALID, Measurement, Row
 from lab.advice.assessment.trials.downtimes import longest_interval
 from lab.advice.events.event import Event
 from lab.advice.findings.forecast import Failure
@@ -29,43 +29,46 @@ def samples_wanted(event: Event, longest_s: float, allowed_s: float) -> int:
 
 def longest_down_s(row: Row) -> float:
     """Return the longer downtime of producers and consumers by its upper bound, or by the lower if it has none."""
-    downtimes = filter(None, (row.producers_down_s, row.consumers_down_s, *row.unrelated_down_s))
+    measured = row.measured
+    downtimes = filter(None, (measured.producers_down_s, measured.consumers_down_s, *measured.unrelated_down_s))
     return float(max((lower if upper is None else upper for lower, upper in downtimes), default=0.0))
 
 
 def merge_downtimes(row: Row, runs: Sequence[Row]) -> Row:
     """Return the result of an event with the longest downtimes and the most duplicates that any of its `runs` had."""
-    for other in runs:
-        row = replace(row, further_outages=tuple(dict.fromkeys((*row.further_outages, *other.further_outages))))
+    merged = row.measured
+    for other in (run.measured for run in runs):
+        merged = replace(merged, further_outages=tuple(dict.fromkeys(merged.further_outages + other.further_outages)))
         for who in (PRODUCERS, CONSUMERS):
-            row = _take_longer_downtime(row, other, who)
+            merged = _take_longer_downtime(merged, other, who)
         if other.second_copies:
-            row = replace(row, second_copies=max(other.second_copies, row.second_copies or 0))
+            merged = replace(merged, second_copies=max(other.second_copies, merged.second_copies or 0))
         if other.redelivered:
-            row = replace(row, redelivered=max(other.redelivered, row.redelivered or 0))
-    return row
+            merged = replace(merged, redelivered=max(other.redelivered, merged.redelivered or 0))
+    return replace(row, measured=merged)
 
 
-def _take_longer_downtime(row: Row, other: Row, who: str) -> Row:
-    """Return `row` with the downtime of `who`, the producers or the consumers, raised to that of the `other` run where
+def _take_longer_downtime(own: Measurement, other: Measurement, who: str) -> Measurement:
+    """Return `own` with the downtime of `who`, the producers or the consumers, raised to that of the `other` run where
     that is longer.
 
     If both bounds then come from the other run, so do the facts that explain them: whether and how long the clients
     waited for the end of the fault, and the wait for a CPU.
     """
-    longest = longest_interval(row.down_s(who), other.down_s(who))
-    if longest == row.down_s(who):
-        return row
-    row = replace(row, producers_down_s=longest) if who == PRODUCERS else replace(row, consumers_down_s=longest)
+    longest = longest_interval(own.down_s(who), other.down_s(who))
+    if longest == own.down_s(who):
+        return own
+    own = replace(own, producers_down_s=longest) if who == PRODUCERS else replace(own, consumers_down_s=longest)
     if longest != other.down_s(who):  # only one of its bounds is higher
-        return row
-    waited = {*row.waited_for_healing, *({who} & {*other.waited_for_healing})}
+        return own
+    waited = {*own.waited_for_healing, *({who} & {*other.waited_for_healing})}
     return replace(
-        row,
+        own,
         waited_for_healing=tuple(clients for clients in (PRODUCERS, CONSUMERS) if clients in waited),
-        until_healing_s={**row.until_healing_s, who: other.until_healing_s.get(who, 0.0)},
-        processor_wait_s=max(row.processor_wait_s, other.processor_wait_s),
-        machine_stalled_s=max(row.machine_stalled_s, other.machine_stalled_s),
+        waited_for_promotion=own.waited_for_promotion or other.waited_for_promotion,
+        until_healing_s={**own.until_healing_s, who: other.until_healing_s.get(who, 0.0)},
+        processor_wait_s=max(own.processor_wait_s, other.processor_wait_s),
+        machine_stalled_s=max(own.machine_stalled_s, other.machine_stalled_s),
     )
 
 
@@ -74,6 +77,6 @@ def require_samples(row: Row, missing: int) -> Row:
     measurements of its downtime. Else return it as it is."""
     if not missing or row.result.gate != VALID:
         return row
-    taken = len(row.sampled_down_s)
+    taken = len(row.measured.sampled_down_s)
     reason = f"Only {taken} of {taken + missing} samples of the downtime were taken, so --downtime cannot be judged."
-    return replace(row, verdict=UNKNOWN, reason=reason, is_promised=None, promise="", may_exceed_downtime=True)
+    return row.undecided_by_downtime(reason)

@@ -38,19 +38,21 @@ def what_got_worse(before: Row, after: Row) -> Worsening | None:
     None if it is not."""
     if NOT_TRIED in (before.verdict, after.verdict):
         return None
-    if after.lost and not before.lost:
-        return Worsening(Worse.LOSS, f"it lost {many(after.lost, 'message')} instead of none")
+    if after.measured.lost and not before.measured.lost:
+        return Worsening(Worse.LOSS, f"it lost {many(after.measured.lost, 'message')} instead of none")
     if after.verdict == INVALID and before.verdict == VALID:
         return Worsening(Worse.FAILED_CHECK, f"a check fails: {after.reason.rstrip('.')}")
-    if after.stalls and not before.stalls:
+    if after.measured.stalls and not before.measured.stalls:
         return Worsening(Worse.STALL, "sends stop for as long as the fault lasts")
     for who in (PRODUCERS, CONSUMERS):
-        down_before = before.down_s(who)
-        down_after = after.down_s(who)
+        down_before = before.measured.down_s(who)
+        down_after = after.measured.down_s(who)
         if not down_before or not down_after:
             continue
-        spread_s = max(row.timer_spread_s.get(who, 0.0) for row in (before, after))
-        if _is_much_longer(down_after[0] - after.processor_wait_s - after.machine_stalled_s, down_before, spread_s):
+        spread_s = max(row.measured.timer_spread_s.get(who, 0.0) for row in (before, after))
+        if _is_much_longer(
+            down_after[0] - after.measured.processor_wait_s - after.measured.machine_stalled_s, down_before, spread_s
+        ):
             clause = f"{who} stalled for {outage_text(down_after, 1)} instead of {outage_text(down_before, 1)}"
             return Worsening(Worse.LONGER_DOWNTIME, clause)
     return None

@@ -12,7 +12,7 @@ from lab.advice.events.catalogue import EVENTS
 from lab.advice.findings.forecast import Forecast, Loss, Service
 from lab.batch.origin import Origin
 from lab.errors import ExitCode, SetupError
-from tests.assessments import LOSING, LUCKY, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate
+from tests.assessments import LOSING, LUCKY, SAFE, UNDECIDED, UNTRIED, advised, assessment, candidate, row_with
 from tools.campaigns.brokers import __main__ as program
 from tools.campaigns.brokers import stalls
 from tools.campaigns.brokers.clusters import CLUSTERS
@@ -88,7 +88,7 @@ def test_a_repeated_event_replaces_its_cell_and_no_other(tmp_path, monkeypatch):
 
     def assess(plan, *, only, advice, **options):
         assert (only, advice) == ((LOSING.event,), False)
-        return assessment(candidate(replace(LOSING, lost=7)))
+        return assessment(candidate(row_with(LOSING, lost=7)))
 
     monkeypatch.setattr(program, "assess", assess)
     arguments = ["--to", str(tmp_path / "brokers.json"), "--out", str(tmp_path), "--only=nats", "--event", LOSING.event]
@@ -126,13 +126,13 @@ def test_a_cautious_forecast_is_not_counted_as_exactly_right():
     safe = Forecast("", Loss.NONE, Service.CONTINUES)
     lossy = Forecast("", Loss.BOUNDED, Service.CONTINUES)
     cases = [
-        (replace(SAFE, forecast=safe), Fit.EXACT),
-        (replace(LOSING, forecast=lossy), Fit.EXACT),
-        (replace(SAFE, forecast=lossy), Fit.COMPATIBLE),
-        (replace(SAFE, forecast=replace(safe, service=Service.STOPS)), Fit.COMPATIBLE),
-        (replace(LOSING, forecast=safe, against_forecast="It lost."), Fit.CONTRADICTED),
-        (replace(UNDECIDED, forecast=safe), None),
-        (replace(UNTRIED, forecast=safe), None),
+        (row_with(SAFE, forecast=safe), Fit.EXACT),
+        (row_with(LOSING, forecast=lossy), Fit.EXACT),
+        (row_with(SAFE, forecast=lossy), Fit.COMPATIBLE),
+        (row_with(SAFE, forecast=replace(safe, service=Service.STOPS)), Fit.COMPATIBLE),
+        (row_with(LOSING, forecast=safe, against_forecast="It lost."), Fit.CONTRADICTED),
+        (row_with(UNDECIDED, forecast=safe), None),
+        (row_with(UNTRIED, forecast=safe), None),
     ]
     rows = [replace(row, event=str(number)) for number, (row, _) in enumerate(cases)]
     assert [*map(fit_of, rows)] == [fit for _, fit in cases]
@@ -177,7 +177,7 @@ def test_stalls_of_a_busy_machine_are_not_stored(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("flaw", [{"processor_wait_s": 6.2}, {"overload": "12 sends/s"}, {"verdict": "unknown"}])
 def test_a_run_that_the_machine_may_have_distorted_gives_no_stall(tmp_path, monkeypatch, flaw):
-    measure_kafka(tmp_path, monkeypatch, (replace(LUCKY, **flaw), LOSING))
+    measure_kafka(tmp_path, monkeypatch, (row_with(LUCKY, **flaw), LOSING))
     assert "| Kafka | not measured | not measured | 12.2–12.4 s; lost messages |" in stored_text(tmp_path)
 
 

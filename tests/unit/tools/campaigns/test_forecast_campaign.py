@@ -15,7 +15,7 @@ from lab.advice.discovery.shipped_examples import example_files
 from lab.advice.findings.forecast import Failure, Forecast, Loss, Service
 from lab.errors import ExitCode, PlanError
 from lab.systems.kafka.settings import CONTROLLERS_ON_LOOPBACK
-from tests.assessments import LOSING, LUCKY, UNDECIDED, UNTRIED
+from tests.assessments import LOSING, LUCKY, UNDECIDED, UNTRIED, row_with
 from tools.campaigns.forecasts import draws
 from tools.campaigns.forecasts.deployments import Deployment, Edit, choices_of, drawn_deployment, edited, systems
 from tools.campaigns.forecasts.draws import Draw, draw_of, hits_leader, is_safe
@@ -24,11 +24,11 @@ from tools.campaigns.forecasts.score import Agreement, MeasuredDraw, exit_code_o
 SAFE = Forecast("kill-leader", Loss.NONE, Service.CONTINUES)
 LOSSY = replace(SAFE, loss=Loss.BOUNDED)
 STOPPING = replace(SAFE, service=Service.STOPS)
-STALLED = replace(LUCKY, stalls=True)
-NOT_STARTED = replace(UNTRIED, verdict="invalid", breakdown=Result.NO_START)
-NO_FAILOVER = replace(STALLED, verdict="invalid", breakdown=Result.NO_FAILOVER)
-NODE_STAYED_AWAY = replace(LUCKY, verdict="invalid", never_recovered=True)
-CONSUMERS_WAITED = replace(LUCKY, waited_for_healing=(CONSUMERS,))
+STALLED = row_with(LUCKY, stalls=True)
+NOT_STARTED = row_with(UNTRIED, verdict="invalid", breakdown=Result.NO_START)
+NO_FAILOVER = row_with(STALLED, verdict="invalid", breakdown=Result.NO_FAILOVER)
+NODE_STAYED_AWAY = row_with(LUCKY, verdict="invalid", never_recovered=True)
+CONSUMERS_WAITED = row_with(LUCKY, waited_for_healing=(CONSUMERS,))
 
 
 def compared(forecast, row):
@@ -44,7 +44,7 @@ def compared(forecast, row):
         (SAFE, STALLED, Contradiction.NO_SERVICE),
         (LOSSY, NO_FAILOVER, Contradiction.NO_SERVICE),
         (SAFE, CONSUMERS_WAITED, Contradiction.NO_SERVICE),
-        (SAFE, replace(LUCKY, consumers_down_s=(40.0, None)), Contradiction.NO_SERVICE),
+        (SAFE, row_with(LUCKY, consumers_down_s=(40.0, None)), Contradiction.NO_SERVICE),
         (SAFE, NODE_STAYED_AWAY, Contradiction.NO_SERVICE),
         (SAFE, NOT_STARTED, Contradiction.NO_START),
     ],
@@ -61,7 +61,7 @@ def test_a_planted_wrong_forecast_is_reported_with_its_command(forecast, row, co
     ("forecast", "row", "agreement"),
     [
         (SAFE, LUCKY, Agreement.SAFE),
-        (SAFE, replace(CONSUMERS_WAITED, forecast=replace(SAFE, failures={Failure.CONSUMER_DOWN})), Agreement.SAFE),
+        (SAFE, row_with(CONSUMERS_WAITED, forecast=replace(SAFE, failures={Failure.CONSUMER_DOWN})), Agreement.SAFE),
         (LOSSY, LOSING, Agreement.HARM_SHOWN),
         (STOPPING, STALLED, Agreement.HARM_SHOWN),
         (replace(SAFE, service=Service.NEEDS_OPERATOR), NO_FAILOVER, Agreement.HARM_SHOWN),
@@ -70,7 +70,7 @@ def test_a_planted_wrong_forecast_is_reported_with_its_command(forecast, row, co
         (STOPPING, NOT_STARTED, Agreement.NO_START),
         (SAFE, replace(LUCKY, verdict="invalid"), Agreement.OTHER_HARM),
         (STOPPING, NODE_STAYED_AWAY, Agreement.OTHER_HARM),
-        (SAFE, replace(LOSING, removed_by_limit=LOSING.lost), Agreement.OTHER_HARM),
+        (SAFE, row_with(LOSING, removed_by_limit=LOSING.measured.lost), Agreement.OTHER_HARM),
         (replace(SAFE, service=Service.DEGRADED), STALLED, Agreement.OTHER_HARM),
     ],
 )
@@ -87,7 +87,7 @@ def test_a_run_without_a_verdict_is_no_agreement(forecast, row):
 
 def test_a_node_that_never_returns_stops_the_service_only_if_sends_do_not_resume():
     assert measured_service(NODE_STAYED_AWAY) is Service.DEGRADED
-    assert measured_service(replace(NODE_STAYED_AWAY, producers_down_s=(90.0, None))) is Service.STOPS
+    assert measured_service(row_with(NODE_STAYED_AWAY, producers_down_s=(90.0, None))) is Service.STOPS
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_a_node_that_never_returns_stops_the_service_only_if_sends_do_not_resume
 )
 def test_one_group_degrades_the_service_only_if_it_does_not_resume_by_itself(failure, until_healed, service):
     outage = GroupOutage("broker-a", 9.0, 200, until_healed)
-    row = replace(LUCKY, groups_down=(outage,), forecast=replace(SAFE, failures={failure}))
+    row = row_with(LUCKY, groups_down=(outage,), forecast=replace(SAFE, failures={failure}))
     assert measured_service(row) is service
 
 

@@ -18,7 +18,7 @@ from lab.advice.brokers.valkey.loss_bounds import MEASURED_WAITS
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.claimed_advice import claimed_steps, stops_sends, with_service
-from tests.assessments import ACKS, LOSING, UNDECIDED, cured
+from tests.assessments import ACKS, LOSING, UNDECIDED, cured, row_with
 from tests.assessments import candidate as candidate_of
 from tests.unit.lab.advice.assessment.played_assessment import FAULT, SURVIVED, TO_COPY, assess, losing
 from tests.unit.lab.advice.assessment.played_assessment import runs as runs
@@ -108,7 +108,7 @@ def test_replicas_that_share_a_zone_are_spread_rather_than_synced(runs, zones):
     runs.outcome_of = outcome_of
     (step,) = assess(only="lose-zone", settings=TO_COPY, zones=zones).candidates[0].steps
     assert (step.goal, step.remedy.changes, step.unpromised) == (Goal.ONE_NODE, SPREAD, ())
-    assert [row.is_promised for row in step.rows] == [True]
+    assert [row.judgement.is_promised for row in step.rows] == [True]
 
 
 def test_what_a_step_leaves_is_named_and_no_service_is_claimed(runs):
@@ -128,7 +128,7 @@ def test_what_a_step_leaves_is_named_and_no_service_is_claimed(runs):
 
 
 def test_an_undecided_event_that_only_the_advised_cluster_has_is_not_confirmed():
-    absent = replace(UNDECIDED, verdict="not tried", is_applicable=False)
+    absent = row_with(UNDECIDED, verdict="not tried", is_applicable=False)
     step = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(cured(LOSING), UNDECIDED))
     assert step_effect(candidate_of(LOSING, absent), step).unconfirmed == [absent]
 
@@ -143,5 +143,5 @@ def test_a_change_of_the_application_comes_with_the_best_of_the_servers(runs, mo
     (candidate,) = assess(only="isolate-leader").candidates
     first, alone = candidate.steps
     assert (first.remedy.changes, first.unpromised) == ({"acks": "all"}, ("isolate-leader",))
-    assert (alone.goal, alone.remedy.changes, alone.rows[0].lost) == (Goal.SERVERS_ALONE, {"min": "2"}, 9)
+    assert (alone.goal, alone.remedy.changes, alone.rows[0].measured.lost) == (Goal.SERVERS_ALONE, {"min": "2"}, 9)
     assert (candidate.changes, candidate.advised_rows) == (first.changes, first.rows)

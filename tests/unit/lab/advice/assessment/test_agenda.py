@@ -60,9 +60,11 @@ def test_each_step_runs_only_on_its_losing_rows_and_on_those_that_show_its_cost(
     ]
     assert ran == [{*first}, {"power-all", "slow-disk"}]
     assert [step.remedy.settings for step in candidate.steps] == [TO_COPY, {"flush": "true"}]
-    steps = {row.event: row.step for row in candidate.advised_rows if row.is_applicable and not row.is_skipped}
+    steps = {
+        row.event: row.step for row in candidate.advised_rows if row.policy.is_applicable and not row.policy.is_skipped
+    }
     assert steps == dict.fromkeys(first, Goal.ONE_NODE) | dict.fromkeys(ran[1], Goal.POWER_CUT)
-    assert {row.verdict for row in candidate.advised_rows if row.is_skipped} == {"not tried"}
+    assert {row.verdict for row in candidate.advised_rows if row.policy.is_skipped} == {"not tried"}
     assert [advised(row) for row in candidate.rows if row.event == "isolate-leader"] == [["acks=all", "unclean=false"]]
     assert [each.finding for each in candidate.latency_cost.differences] == ["slower", "within the noise"]
 
@@ -123,7 +125,7 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
     assert [plan.name for plan in runs.plans] == ["lag-then-lose-leader", "power-all", "power-all"]
     stages = [[row.stage for row in progress.rows] for progress in seen]
     assert [Stage.DONE, Stage.RUNNING, Stage.RUNNING] in stages
-    assert [(row.with_advice, row.row.lost) for row in seen[-1].rows] == [(False, 150), (False, 0), (True, 0)]
+    assert [(row.with_advice, row.row.measured.lost) for row in seen[-1].rows] == [(False, 150), (False, 0), (True, 0)]
     assert seen[0].left_s > seen[-1].left_s == 0
 
 
@@ -159,7 +161,7 @@ def test_a_row_that_waited_for_a_cpu_beside_others_is_repeated_alone_and_keeps_i
     outcomes = [replace(first, rto_s=(9.0, 9.1), examined=waited), *later]
     runs.slots, runs.outcome_of = jobs, lambda plan: outcomes.pop(0) if plan.name == "kill-leader" else SURVIVED
     row, *_ = assess(only="kill-leader,pause-leader", advice=False, jobs=jobs).rows
-    assert (outcomes, row.lost, row.producers_down_s[0], bool(row.processor_wait_s)) == (
+    assert (outcomes, row.measured.lost, row.measured.producers_down_s[0], bool(row.measured.processor_wait_s)) == (
         [],
         max(lost),
         down_s,
@@ -174,7 +176,7 @@ def test_a_long_run_is_not_repeated_for_a_downtime_that_nobody_judges(runs, monk
     delayed = replace(SURVIVED, rto_s=(9.0, 9.1), examined=waited)
     runs.slots, runs.outcome_of = 2, lambda plan: delayed if plan.name == "kill-leader" else SURVIVED
     row, _ = assess(only="kill-leader,pause-leader", advice=False, jobs=2).rows
-    assert (len(runs.plans), row.producers_down_s[0], row.processor_wait_s) == (2, 9.0, 5.0)
+    assert (len(runs.plans), row.measured.producers_down_s[0], row.measured.processor_wait_s) == (2, 9.0, 5.0)
     assess(only="kill-leader,pause-leader", advice=False, jobs=2, downtime=60.0, fresh=True)
     assert [plan.name for plan in runs.plans[2:]].count("kill-leader") > 1
 
@@ -185,7 +187,7 @@ def test_a_repetition_alone_does_not_hide_a_stall_until_the_healing(runs, who, d
     outcomes = [replace(SURVIVED, rto_s=(down_s, down_s), examined={"faults": {"leader": FAULT | stall}}), SURVIVED]
     runs.slots, runs.outcome_of = 2, lambda plan: outcomes.pop(0) if plan.name == "kill-leader" else SURVIVED
     row, _ = assess(only="kill-leader,pause-leader", advice=False, jobs=2).rows
-    assert (len(outcomes), row.waited_for_healing) == (not_run, (who,))
+    assert (len(outcomes), row.measured.waited_for_healing) == (not_run, (who,))
 
 
 BOTH = "kill-leader_pause-leader"
@@ -227,7 +229,7 @@ def test_when_no_cluster_is_shared(sharing, options):
 )
 def test_a_finding_is_repeated_on_new_clusters_and_counts_even_if_it_does_not_recur(sharing, again, lost):
     rows, ran = sharing({BOTH: PAUSE_LOSES, **again})
-    assert (ran, [row.lost for row in rows]) == ([BOTH, "kill-leader", "pause-leader"], lost)
+    assert (ran, [row.measured.lost for row in rows]) == ([BOTH, "kill-leader", "pause-leader"], lost)
 
 
 @pytest.mark.parametrize("again", [{}, {"kill-leader": losing(1, {})}])
@@ -240,20 +242,20 @@ def test_no_event_that_has_lost_on_a_shared_cluster_is_green(sharing, again):
 @pytest.mark.slow
 def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, consumer_standstill_s=(40.0, 40.1))}, downtime=30)
-    assert [row.exceeds_downtime for row in rows] == [True, False]
+    assert [row.judgement.exceeds_downtime for row in rows] == [True, False]
 
 
 @pytest.mark.slow
 def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, records=(Check(RECOVERY, metrics={"largest gap s": 40.0}),))})
-    assert [row.unrelated_down_s for row in rows] == [[(0.0, 40.0)], []]
+    assert [row.measured.unrelated_down_s for row in rows] == [[(0.0, 40.0)], []]
 
 
 @pytest.mark.slow
 def test_an_outage_without_a_fault_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     outage = {"state": "recovered", "rto": [39.9, 40.0]}
     rows, _ = sharing({BOTH: replace(SURVIVED, rto_s=(39.9, 40.0), outages_without_fault=(outage,))}, downtime=30)
-    assert rows[0].exceeds_downtime
+    assert rows[0].judgement.exceeds_downtime
 
 
 @pytest.mark.parametrize(
@@ -266,7 +268,7 @@ def test_early_acknowledgements_on_a_shared_cluster_are_the_evidence_of_their_ow
 
     faults = {"kill-leader": fault(0), "pause-leader": fault(3)}
     (kill, pause), _ = sharing({BOTH: replace(shared, examined={"faults": faults})})
-    assert (kill.is_at_risk, pause.result, pause.evidence.acknowledged) == (False, result, 3)
+    assert (kill.measured.is_at_risk, pause.result, pause.measured.evidence.acknowledged) == (False, result, 3)
 
 
 @pytest.mark.slow
@@ -283,7 +285,7 @@ def test_a_call_that_resumes_with_other_options_keeps_the_finding_of_a_shared_ru
         assess(only="kill-leader,pause-leader", settings=TO_COPY, advice=False)
     runs.outcome_of = lambda _: SURVIVED
     rows = assess(only="kill-leader,pause-leader", settings=TO_COPY, advice=False, jobs=jobs).rows
-    assert [row.lost for row in rows] == [0, 3]
+    assert [row.measured.lost for row in rows] == [0, 3]
 
 
 def test_a_repetition_does_not_hide_early_acknowledgements(runs):
@@ -291,7 +293,7 @@ def test_a_repetition_does_not_hide_early_acknowledgements(runs):
     early = replace(SURVIVED, verdict="unknown", examined={"faults": {"leader": FAULT | {"sends": {"window": window}}}})
     runs.outcome_of = lambda plan: SURVIVED if runs.plans else early
     (row,) = assess(only="kill-leader", settings=TO_COPY).rows
-    assert (row.result, row.is_promised) == (Result.AT_RISK, False)
+    assert (row.result, row.judgement.is_promised) == (Result.AT_RISK, False)
 
 
 @pytest.mark.slow
@@ -388,6 +390,10 @@ def test_only_a_known_loss_without_a_remedy_is_not_run_with_advice(
     (users,), (with_advice,) = (
         [row for row in rows if row.event == "disk-full"] for rows in (candidate.rows, candidate.advised_rows)
     )
-    assert (users.lost, users.advice.is_unavoidable) == (9, True)
-    assert with_advice.lost if is_repeated else (with_advice.is_skipped and not with_advice.is_promised)
+    assert (users.measured.lost, users.advice.is_unavoidable) == (9, True)
+    assert (
+        with_advice.measured.lost
+        if is_repeated
+        else (with_advice.policy.is_skipped and not with_advice.judgement.is_promised)
+    )
     assert not headline_facts(assessment).safe_only_with_advice

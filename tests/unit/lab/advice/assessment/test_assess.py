@@ -40,12 +40,12 @@ def test_each_losing_row_gets_the_fewest_settings_and_the_second_table_all_of_th
     assert advised(rows["lag-then-lose-leader"]) == ["acks=all", "min=2", "unclean=false"]
     assert "With `acks=all` alone it still lost 150" in rows["lag-then-lose-leader"].advice.text
     assert advised(rows["power-all"]) == ["flush=true"]
-    assert all(row.advice.is_confirmed for row in candidate.rows if row.lost)
-    assert (rows["pause-leader"].advice, rows["pause-leader"].is_promised) == (None, False)
+    assert all(row.advice.is_confirmed for row in candidate.rows if row.measured.lost)
+    assert (rows["pause-leader"].advice, rows["pause-leader"].judgement.is_promised) == (None, False)
     assert {change.setting for change in candidate.changes} == {"acks", "min", "unclean", "flush"}
     acks = rows["isolate-leader"].advice.changes[0]
     assert (acks.current, acks.places[0].file.name, acks.places[0].line) == ("1", "now.toml", 4)
-    assert all(row.is_promised for row in candidate.advised_rows if row.is_applicable)
+    assert all(row.judgement.is_promised for row in candidate.advised_rows if row.policy.is_applicable)
     assert list(candidate.worse) == ["lag-then-lose-leader"]
     assert candidate.verdict == "invalid", "the advised settings do not count"
 
@@ -114,9 +114,9 @@ def test_an_operator_is_played_where_nobody_takes_over_and_then_a_copy_is_needed
         ["kill:leader", "promote:follower"],
         ["power:all"],
     ]
-    assert (kill.is_promised, power.is_promised) == (False, True)
+    assert (kill.judgement.is_promised, power.judgement.is_promised) == (False, True)
     kill, power = assess("pair.toml", only=only, settings={"brokerRole": "SYNC_MASTER"}).rows
-    assert (kill.is_promised, power.is_promised) == (True, False)
+    assert (kill.judgement.is_promised, power.judgement.is_promised) == (True, False)
 
 
 @pytest.mark.slow
@@ -223,7 +223,7 @@ def test_a_cluster_that_does_not_start_is_not_started_for_every_event(runs):
     runs.outcome_of = lambda plan: Outcome(why=("broker-a-0 exited",))
     result = assess()
     assert (result.verdict, len(runs.plans)) == ("unknown", 2)
-    assert {row.reason for row in result.rows if row.is_applicable} == {"broker-a-0 exited"}
+    assert {row.reason for row in result.rows if row.policy.is_applicable} == {"broker-a-0 exited"}
 
 
 @pytest.mark.slow
@@ -252,7 +252,7 @@ def test_no_event_is_excused_before_it_has_run(runs, monkeypatch):
     runs.outcome_of = interrupted
     with pytest.raises(KeyboardInterrupt):
         assess(advice=False)
-    assert {row.gate for row in pages[0].rows if row.is_applicable} == {"unknown"}
+    assert {row.gate for row in pages[0].rows if row.policy.is_applicable} == {"unknown"}
 
 
 def test_all_unknown_events_are_named_before_anything_runs(runs):

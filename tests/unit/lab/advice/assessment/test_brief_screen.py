@@ -11,7 +11,7 @@ from lab.advice.assessment.result import Advice, AdviceStep, Exposure, Goal
 from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.patches.patch import Patch
 from lab.systems.registry import product_named
-from tests.assessments import FLUSH, LOSING, SAFE, UNSYNCED, assessment, candidate, cured
+from tests.assessments import FLUSH, LOSING, SAFE, UNSYNCED, assessment, candidate, cured, row_with
 
 (FULL_DISK,) = (loss for loss in product_named("rocketmq").known_losses() if loss.id == "full-disk")
 DEFECTS = (Exposure(FULL_DISK, ()),)
@@ -32,7 +32,7 @@ def test_a_change_stands_once_above_the_summary(patch):
 
 @pytest.mark.parametrize("goal", Goal)
 def test_the_warnings_of_a_step_remain(goal):
-    still_losing = replace(UNSYNCED, lost=7)
+    still_losing = row_with(UNSYNCED, lost=7)
     step = replace(STEP, goal=goal, rows=(still_losing,), unpromised=("power-all",), limit="A limit.", defects=DEFECTS)
     text = screen(step=step)
     for warning in (WARNING.text, PATCH.command, "7 instead of 1,630", step.limit, FLUSH.vendor, FULL_DISK.id):
@@ -47,18 +47,20 @@ def test_a_loss_without_advice_has_its_cause_once(is_unavoidable):
 
 
 def test_a_known_defect_is_shortened_only_if_the_causes_explain_every_message():
-    row = replace(LOSING, known_losses=(FULL_DISK.id,), causes=(Cause("past-the-index", "lost", LOSING.lost),))
+    row = row_with(
+        LOSING, known_losses=(FULL_DISK.id,), causes=(Cause("past-the-index", "lost", LOSING.measured.lost),)
+    )
     brief = screen(row, known_defects=DEFECTS)
     assert FULL_DISK.mitigation in brief
     assert row.reason not in brief
     assert row.reason in screen(row)
     assert row.reason in screen(row, known_defects=DEFECTS, verbose=True)
-    assert row.reason in screen(replace(row, lost=row.lost + 1), known_defects=DEFECTS)
+    assert row.reason in screen(row_with(row, lost=row.measured.lost + 1), known_defects=DEFECTS)
 
 
 def test_duplicates_and_recoveries_of_many_events_get_one_line_each():
-    waiting = replace(SAFE, waited_for_healing=("consumers",))
-    rows = [replace(waiting, event=f"e{seconds}", until_healing_s={"consumers": seconds}) for seconds in (9, 5, 7, 8)]
+    waiting = row_with(SAFE, waited_for_healing=("consumers",))
+    rows = [row_with(waiting, event=f"e{seconds}", until_healing_s={"consumers": seconds}) for seconds in (9, 5, 7, 8)]
     brief = screen(*rows)
     assert "5 events: 3 stored twice, 124 delivered again" in brief
     assert "40.1 s (e5)" in brief

@@ -10,10 +10,10 @@ from lab.advice.assessment.rendering import render_html, render_markdown, render
 from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists
 from lab.advice.assessment.rendering.summary import closing_lists, headline
 from lab.advice.assessment.result import REACHES_BACK, Advice
-from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured, exposure
+from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured, exposure, row_with
 
 KEPT = (cured(LOSING), cured(UNSYNCED))
-NOW = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=(replace(KEPT[0], stalls=True), KEPT[1]))
+NOW = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=(row_with(KEPT[0], stalls=True), KEPT[1]))
 NEW = candidate(KEPT[0], UNSYNCED, name="new")
 STAYING = "“now” with the advice"
 MOVING = "compared with"
@@ -42,19 +42,19 @@ def test_the_name_of_a_candidate_stays_text_in_the_headings():
 def test_a_candidate_is_safer_only_by_a_promise_that_it_kept():
     assert text_below(MOVING, NEW, NOW).startswith("It is less safe when the leader is cut off")
     assert differences(NEW, NOW).safer == [KEPT[0]]
-    assert not differences(candidate(*KEPT), candidate(replace(LOSING, lost=0))).safer, (
+    assert not differences(candidate(*KEPT), candidate(row_with(LOSING, lost=0))).safer, (
         "the other may only have fewer checks"
     )
     for doubt in ({"is_promised": False}, {"verdict": "unknown"}, {"producers_down_s": (9.0, None)}):
-        assert not differences(candidate(replace(KEPT[0], **doubt)), NOW).safer
+        assert not differences(candidate(row_with(KEPT[0], **doubt)), NOW).safer
 
 
 def test_moving_has_its_gain_and_its_drawbacks():
-    by_hand = candidate(replace(LOSING, needs_promotion=True))
+    by_hand = candidate(row_with(LOSING, needs_promotion=True))
     moving = text_below(MOVING, by_hand, candidate(*KEPT, notes=("It is deprecated.",)))
     assert moving.endswith("fails over without an operator. It is deprecated.")
     in_vain = Advice(is_unavoidable=True, failures="With `a=b` alone it still lost 1.")
-    assert text_below(MOVING, NOW, candidate(replace(UNSYNCED, lost=7, advice=in_vain))) == (
+    assert text_below(MOVING, NOW, candidate(row_with(UNSYNCED, lost=7, advice=in_vain))) == (
         f"When all nodes lose power, it lost 7 acknowledged messages. No known setting avoids that. {in_vain.failures}"
     )
 
@@ -71,7 +71,7 @@ def test_staying_has_its_price():
 
 
 def test_the_first_candidate_is_blamed_like_the_others():
-    rows = (replace(LOSING, needs_promotion=True, reaches_back=True), replace(LUCKY, exceeds_downtime=True))
+    rows = (row_with(LOSING, needs_promotion=True, reaches_back=True), row_with(LUCKY, exceeds_downtime=True))
     first, other = comparison_lists(assessment(candidate(*rows), candidate(*rows, name="new"))).values()
     assert first == other
     assert first[0].endswith(f"an operator promotes a replica, it lost 412 acknowledged messages. {REACHES_BACK}")
@@ -82,17 +82,17 @@ def test_the_recommendation_has_its_price_and_its_limits():
     choice = text_below(CHOICE, replace(NOW, advice_needs_all_replicas=True, replicas=2), replace(NEW, replicas=3))
     assert "also for maintenance" in choice
     assert ". “now” had only two replicas" in choice
-    assert "sends stop" in text_below(CHOICE, replace(NOW, rows=(replace(LOSING, stalls=True),)), NEW)
-    accepting = replace(NOW, advised_rows=(replace(LOSING, is_accepted=True), KEPT[1]))
+    assert "sends stop" in text_below(CHOICE, replace(NOW, rows=(row_with(LOSING, stalls=True),)), NEW)
+    accepting = replace(NOW, advised_rows=(row_with(LOSING, is_accepted=True), KEPT[1]))
     assert "that you have not accepted matters most, keep “now”" in text_below(CHOICE, accepting, NEW)
 
 
 def test_staying_is_only_advised_if_every_other_candidate_is_unsafe():
-    lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
+    lucky = candidate(KEPT[0], row_with(KEPT[1], is_promised=False))
     assert text_below(MOVING, NOW, lucky).endswith("but its settings do not promise that.")
     for other in (NEW, lucky):
         assert recommendation(NOW, [other]).stalling == [NOW.advised_rows[0]]
-    accepted = candidate(KEPT[0], replace(UNSYNCED, is_accepted=True))
+    accepted = candidate(KEPT[0], row_with(UNSYNCED, is_accepted=True))
     assert text_below(MOVING, NOW, accepted).endswith("You have accepted this event.")
     for other in (candidate(*KEPT), replace(NEW, advised_rows=KEPT), candidate(KEPT[0], UNDECIDED), accepted):
         assert recommendation(NOW, [other]) is None
@@ -107,7 +107,7 @@ def test_no_move_is_advised_to_a_candidate_that_has_lost_messages_even_if_it_goe
 def test_the_headline_names_the_only_safe_candidate_and_the_untried_events():
     assert "only “now” with changed settings was safe" in headline(assessment(NOW, NEW))
     assert "1 event was not tried" in headline(assessment(NOW, NEW, omitted_events=("restart",)))
-    lucky = candidate(KEPT[0], replace(KEPT[1], is_promised=False))
+    lucky = candidate(KEPT[0], row_with(KEPT[1], is_promised=False))
     assert headline(assessment(NOW, lucky)).endswith("lost none, without a guarantee")
     assert not headline_facts(assessment(NOW, candidate(*KEPT))).safe_only_with_advice
 
@@ -137,7 +137,7 @@ def test_a_safer_mode_comes_with_the_setting_that_it_needs_and_with_its_known_lo
     ],
 )
 def test_a_failure_says_what_it_meant_for_clients(fields, harm):
-    damaged = candidate(replace(LUCKY, verdict="invalid", findings=("a log has a gap",), **fields))
+    damaged = candidate(row_with(LUCKY, verdict="invalid", findings=("a log has a gap",), **fields))
     assert harm in text_below(MOVING, candidate(LUCKY), damaged)
 
 
@@ -150,6 +150,6 @@ def test_advice_that_failed_is_named_with_its_losses_first():
 
 
 def test_safety_with_the_advice_names_the_events_that_had_no_run():
-    now = replace(NOW, advised_rows=(KEPT[0], replace(KEPT[1], verdict="not tried", is_skipped=True)))
+    now = replace(NOW, advised_rows=(KEPT[0], row_with(KEPT[1], verdict="not tried", is_skipped=True)))
     assert "1 event was not run with those settings" in headline(assessment(now, NEW))
     assert f"Not run with the advice: `{KEPT[1].event}`" in text_below(STAYING, now, NEW)

@@ -10,7 +10,19 @@ from lab.advice.assessment.conclusions.downtime import Downtime, summarize_downt
 from lab.advice.assessment.conclusions.table import Harm, Result, Table, classify_harm, row_result
 from lab.advice.assessment.conclusions.verdict import Standing, VerdictReason, candidate_standing, headline_facts
 from lab.advice.assessment.result import PRODUCERS, Advice, Change
-from tests.assessments import FLUSH, LOSING, LUCKY, SAFE, UNDECIDED, UNSYNCED, UNTRIED, assessment, candidate, cured
+from tests.assessments import (
+    FLUSH,
+    LOSING,
+    LUCKY,
+    SAFE,
+    UNDECIDED,
+    UNSYNCED,
+    UNTRIED,
+    assessment,
+    candidate,
+    cured,
+    row_with,
+)
 from tests.unit.lab.advice.assessment.sample_rows import row
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 
@@ -51,11 +63,11 @@ def test_a_failed_check_beside_an_unfinished_drain_leaves_a_loss_open():
 @pytest.mark.parametrize(
     ("other", "is_safe", "is_unsafe"),
     [
-        (replace(UNTRIED, is_applicable=False), True, False),
+        (row_with(UNTRIED, is_applicable=False), True, False),
         (UNTRIED, False, False),
         (UNDECIDED, False, False),
         (LUCKY, False, True),
-        (replace(LOSING, is_accepted=True), False, True),
+        (row_with(LOSING, is_accepted=True), False, True),
     ],
 )
 def test_a_table_is_neither_safe_nor_unsafe_without_proof(other, is_safe, is_unsafe):
@@ -64,7 +76,7 @@ def test_a_table_is_neither_safe_nor_unsafe_without_proof(other, is_safe, is_uns
 
 
 def test_no_change_is_called_needless_if_no_event_applied():
-    assert advice_state(candidate(replace(UNTRIED, is_applicable=False))) is AdviceState.INCOMPLETE
+    assert advice_state(candidate(row_with(UNTRIED, is_applicable=False))) is AdviceState.INCOMPLETE
 
 
 @pytest.mark.parametrize(
@@ -87,8 +99,8 @@ def test_advice_serves_a_single_event_only_if_all_others_are_promised(other, onl
 
 
 def test_the_longest_downtime_is_one_that_ended_by_itself():
-    endless = replace(SAFE, producers_down_s=(70.0, None))
-    healed = replace(SAFE, producers_down_s=(60.0, 60.0), waited_for_healing=(PRODUCERS,))
+    endless = row_with(SAFE, producers_down_s=(70.0, None))
+    healed = row_with(SAFE, producers_down_s=(60.0, 60.0), waited_for_healing=(PRODUCERS,))
     assert summarize_downtime([endless, healed, LUCKY, SAFE], PRODUCERS) == Downtime(
         True, [endless], [healed], (9.3, LUCKY)
     )

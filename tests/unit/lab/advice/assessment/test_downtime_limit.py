@@ -6,16 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from lab.advice.assessment.result import CONSUMERS, Row
+from lab.advice.assessment.result import CONSUMERS
 from lab.advice.assessment.trials.downtime_limit import apply_downtime_limit
 from lab.advice.events.observed import ObservedFault
 from lab.errors import SetupError
+from tests.assessments import made_row, row_with
 from tests.typed_commands import typed
 from tests.unit.lab.advice.assessment.played_assessment import SURVIVED, assess
 from tests.unit.lab.advice.assessment.played_assessment import runs as runs
 from tests.unit.lab.advice.assessment.sample_rows import EVENT
 
-PASSED = Row("", "", "valid", lost=0, is_promised=True, producers_down_s=(0.0, 0.1))
+PASSED = made_row("", "", "valid", lost=0, is_promised=True, producers_down_s=(0.0, 0.1))
 
 
 @pytest.mark.parametrize(
@@ -63,11 +64,11 @@ def test_a_stall_passes_only_if_it_ended_without_the_operator(outage, allowed_s,
         "leader": ObservedFault(span=(2.0, 9.0), producers_span=outage),
         "operator": ObservedFault(span=(5.0, 5.0), targets=("broker-a-1",)),
     }
-    row = replace(PASSED, producers_down_s=(outage[1] - outage[0],) * 2)
+    row = row_with(PASSED, producers_down_s=(outage[1] - outage[0],) * 2)
     assert apply_downtime_limit(EVENT["kill-leader"], row, faults, allowed_s).gate == gate
 
 
 @pytest.mark.parametrize(("down_s", "gate"), [(26.0, "valid"), (40.0, "invalid")])
 def test_the_absence_that_the_lab_has_chosen_is_no_downtime(down_s, gate):
-    row = replace(PASSED, consumers_down_s=(down_s, down_s), until_healing_s={CONSUMERS: 24.0})
+    row = row_with(PASSED, consumers_down_s=(down_s, down_s), until_healing_s={CONSUMERS: 24.0})
     assert apply_downtime_limit(EVENT["consumer-away"], row, {}, 10).gate == gate

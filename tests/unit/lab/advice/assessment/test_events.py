@@ -85,7 +85,7 @@ def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover
     folder = simulate(cluster.event_plan(event), tmp_path).folder
     outcome = replace(read_outcome(folder.verdict), folder=str(folder.path))
     row = build_row(event, cluster.claims, Examination({"restart": event.evidence}, {})(outcome), "", None)
-    assert (row.verdict, row.handover, row.to_json()["handover"]) == ("valid", handover, handover.value)
+    assert (row.verdict, row.measured.handover, row.to_json()["handover"]) == ("valid", handover, handover.value)
     unproven = Examination({"restart": [consumer_held_messages]}, {})(replace(outcome, redelivered=0))
     row = build_row(event, cluster.claims, unproven, "", None)
     assert row.verdict == "unknown"

@@ -23,6 +23,7 @@ from lab.stages.results.outcome import Outcome
 from nemesis.levers.disk_levers import DiskUse
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport
+from tests.assessments import made_row
 from tests.unit.lab.advice.assessment.sample_rows import EVENT, FAULT
 
 REPLICATED = Claims(replicas=3, successor="any", written=True)
@@ -75,7 +76,7 @@ def test_a_run_counts_only_if_its_fault_has_met_the_cluster(event, fault_id, fau
 
 def test_sends_that_wait_for_a_quick_restart_do_not_exceed_every_downtime():
     row = build_row(EVENT["bounce-leader"], REPLICATED, outcome_with("leader", producers="after heal"), "", 5.0)
-    assert (row.stalls, row.exceeds_downtime) == (False, False)
+    assert (row.measured.stalls, row.judgement.exceeds_downtime) == (False, False)
 
 
 @pytest.mark.parametrize(
@@ -90,7 +91,7 @@ def test_sends_that_wait_for_a_quick_restart_do_not_exceed_every_downtime():
 )
 def test_a_new_event_fails_a_job_only_by_a_failure_unless_it_is_named(verdict, figures, code_if_named, code):
     def assessment(*, gates_only_loss):
-        rows = (Row("old", "Old", "valid"), Row("new", "New", verdict, gates_only_loss=gates_only_loss, **figures))
+        rows = (Row("old", "Old", "valid"), made_row("new", "New", verdict, gates_only_loss=gates_only_loss, **figures))
         return Assessment(
             (
                 Candidate(

@@ -29,6 +29,7 @@ from tests.assessments import (
     candidate,
     cured,
     exposure,
+    row_with,
 )
 
 
@@ -100,9 +101,9 @@ def test_the_first_lines_say_that_runs_were_simulated(render):
 
 
 def test_only_a_valid_row_that_the_settings_promise_is_green():
-    others = [LUCKY, LOSING, UNTRIED, UNDECIDED, replace(SAFE, is_promised=None), replace(SAFE, lost=1)]
-    others += [replace(SAFE, exceeds_downtime=True), replace(UNTRIED, is_accepted=True, is_promised=True)]
-    others.append(replace(SAFE, producers_down_s=(30.0, None)))
+    others = [LUCKY, LOSING, UNTRIED, UNDECIDED, row_with(SAFE, is_promised=None), row_with(SAFE, lost=1)]
+    others += [row_with(SAFE, exceeds_downtime=True), row_with(UNTRIED, is_accepted=True, is_promised=True)]
+    others.append(row_with(SAFE, producers_down_s=(30.0, None)))
     assert shown_row(SAFE).tone == "valid"
     assert "valid" not in {shown_row(row).tone for row in others}
     assert "tone-valid" not in page_text(assessment(candidate(*others)))
@@ -115,16 +116,16 @@ def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_ke
     where = "in 1 event (when the leader is cut off from the other nodes)"
     assert verdict_text(assessment(now)) == f"invalid: messages were lost {where}"
     assert verdict_text(assessment(planned, now)).endswith(f"lost by “now” {where}; “planned” lost none")
-    assert verdict_text(assessment(now, candidate(replace(LOSING, lost=0)))).endswith("; “conf” failed a check")
+    assert verdict_text(assessment(now, candidate(row_with(LOSING, lost=0)))).endswith("; “conf” failed a check")
     three = assessment(candidate(LOSING, UNSYNCED, name="old"), now, replace(now, name="new"))
     assert verdict_text(three).endswith(f"lost by “old” in 2 events, and by “now” and “new” {where}")
-    for row in (UNDECIDED, UNTRIED, replace(LOSING, is_accepted=True)):
+    for row in (UNDECIDED, UNTRIED, row_with(LOSING, is_accepted=True)):
         assert "lost none" not in verdict_text(assessment(candidate(SAFE, row), now))
     assert verdict_text(replace(assessment(planned), downtime_s=30.0)).endswith("no stall exceeded 30 s")
 
 
 def test_an_accepted_loss_is_still_told():
-    result = assessment(candidate(SAFE, replace(LOSING, is_accepted=True)))
+    result = assessment(candidate(SAFE, row_with(LOSING, is_accepted=True)))
     assert verdict_text(result) == "valid, apart from 1 accepted event"
     assert "412 messages" in loss_stall_and_advice_texts(result.candidates[0])[0]
 
@@ -140,7 +141,7 @@ def test_an_accepted_loss_is_still_told():
         ((UNTRIED, UNDECIDED), "nothing is known about losses"),
         ((SAFE, UNSYNCED), "lost in 1 of the 2 events tried: when all nodes lose power (1,630 messages)."),
         (
-            (replace(LOSING, lost=0),),
+            (row_with(LOSING, lost=0),),
             "No acknowledged message is proven lost, but a check failed when the leader is cut",
         ),
     ],
@@ -150,21 +151,21 @@ def test_the_first_sentence_claims_no_more_than_the_rows(rows, expected):
 
 
 def test_a_standstill_without_an_end_is_worse_than_any_other():
-    endless = replace(SAFE, producers_down_s=(2.0, None))
+    endless = row_with(SAFE, producers_down_s=(2.0, None))
     assert loss_stall_and_advice_texts(candidate(LOSING, endless))[1].startswith(
         "Producers stalled until the run ended when a"
     )
 
 
 def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
-    healed = replace(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
+    healed = row_with(UNSYNCED, producers_down_s=(60.0, 60.0), waited_for_healing=("producers",))
     assert shown_row(healed).figures[3] == "60.0 s, until healed"
     assert loss_stall_and_advice_texts(candidate(LUCKY, healed))[1].startswith(
         "When all nodes lose power (a stall of 60.0 s), producers resume only after the fault has ended. "
         "In the other events they stalled for at most 9.3"
     )
-    assert "60.0 s for a fault of 5 s)" in loss_stall_and_advice_texts(candidate(replace(healed, fault_s=5.0)))[1]
-    longest = replace(healed, consumers_down_s=(70.0, 70.0))
+    assert "60.0 s for a fault of 5 s)" in loss_stall_and_advice_texts(candidate(row_with(healed, fault_s=5.0)))[1]
+    longest = row_with(healed, consumers_down_s=(70.0, 70.0))
     assert "Consumers stalled for at most 70.0 s" in loss_stall_and_advice_texts(candidate(LUCKY, longest))[1]
 
 
@@ -275,7 +276,7 @@ def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
     text = render(assessment(candidate(LOSING, SAFE, LUCKY, replace(LUCKY, event="pause-leader"))))
     assert "Messages were lost" in text
     assert "invalid:" not in text
-    assert (text.count(LUCKY.promise), text.count(SAFE.promise)) == (1, 1)
+    assert (text.count(LUCKY.judgement.promise), text.count(SAFE.judgement.promise)) == (1, 1)
 
 
 def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
@@ -295,15 +296,15 @@ def test_the_first_lines_say_how_several_events_got_worse():
 
 
 def test_the_first_table_has_the_standstill_that_the_advice_costs():
-    rows = (replace(LOSING, producers_down_s=(3.0, 4.0)), replace(SAFE, producers_down_s=(1.0, 2.0)))
-    stalled = replace(cured(LOSING), producers_down_s=(53.0, 53.0), waited_for_healing=("producers",))
+    rows = (row_with(LOSING, producers_down_s=(3.0, 4.0)), row_with(SAFE, producers_down_s=(1.0, 2.0)))
+    stalled = row_with(cured(LOSING), producers_down_s=(53.0, 53.0), waited_for_healing=("producers",))
     table = tradeoff_lines([candidate(*rows, advised_rows=(stalled, rows[1]))])
     with_advice = f"until the fault ends in {LOSING.event}; otherwise up to 2.0 s"
     assert [line[2] for line in table] == ["up to 4.0 s", with_advice]
 
 
 def test_the_first_lines_have_the_damage_and_the_share_of_the_machine():
-    damaged = replace(SAFE, verdict="invalid", findings=("a log has a gap",), processor_wait_s=9.0)
+    damaged = row_with(SAFE, verdict="invalid", findings=("a log has a gap",), processor_wait_s=9.0)
     losses, standstills, _ = loss_stall_and_advice_texts(candidate(damaged))
     assert losses.endswith("(a log has a gap).")
     assert "lack of CPUs" in standstills
@@ -358,7 +359,7 @@ def test_candidates_side_by_side_have_their_results_beside_their_latency(render)
 
 @every_form
 def test_a_comparison_without_latencies_has_no_columns_for_them_and_names_an_operator(render):
-    by_hand = candidate(replace(SAFE, operator="The lab promoted a node."), name="other")
+    by_hand = candidate(row_with(SAFE, operator="The lab promoted a node."), name="other")
     text = render(assessment(replace(advised(), latency_cost=None), by_hand))
     assert f"no loss in {SAFE.event}; needs an operator in 1 event" in text
     assert "send: median" not in text

@@ -40,5 +40,5 @@ def test_a_window_stops_what_the_messages_depend_on_and_stays_below_the_timers(e
 def test_an_early_acknowledgement_is_a_risk_unless_other_replicas_cover_it(stopped, targets, acknowledged, result):
     window = {"stopped": stopped, "length_s": 0.2, "begun": 5, "acknowledged": acknowledged, "withheld": 3}
     shown = row(claims=RAFT, targets=TOPOLOGY.brokers[:targets], sends={"window": window})
-    assert (row_result(shown), shown.is_promised) == (result, result is Result.PROMISED)
+    assert (row_result(shown), shown.judgement.is_promised) == (result, result is Result.PROMISED)
     assert shown.to_json()["evidence"].items() >= {"count": 5, "acknowledged": acknowledged, "window_s": 0.2}.items()

@@ -31,8 +31,8 @@ def violation(check, finding):
 
 def test_consumers_that_waited_for_the_healing_get_no_second_figure():
     waited = row("disk", consumers="after heal", reaction={"failover": True, "producers": True, "consumers": False})
-    assert waited.waited_for_healing == ("consumers",)
-    assert waited.fault_s == 10.0
+    assert waited.measured.waited_for_healing == ("consumers",)
+    assert waited.measured.fault_s == 10.0
     assert waited.notes == (
         "Consumers went on only when the lab had ended the fault; a longer fault stops them longer.",
     )
@@ -40,7 +40,7 @@ def test_consumers_that_waited_for_the_healing_get_no_second_figure():
 
 @pytest.mark.parametrize(("fault_id", "exceeds"), [("leader", True), ("disk", True), ("all", False)])
 def test_a_standstill_that_no_failover_ends_exceeds_every_downtime(fault_id, exceeds):
-    assert row(fault_id, producers="after heal", downtime_s=3600).exceeds_downtime is exceeds
+    assert row(fault_id, producers="after heal", downtime_s=3600).judgement.exceeds_downtime is exceeds
 
 
 def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
@@ -55,7 +55,7 @@ def test_a_standstill_that_this_machine_prolonged_is_not_blamed_on_the_advice():
 def test_a_stall_of_the_machine_does_not_count_against_the_downtime(stalled_s, exceeds):
     recovery = Check(RECOVERY, True, metrics={STALLED_METRIC: stalled_s})
     slow = row(outcome=replace(SURVIVED, rto_s=(55.0, 55.3), records=(recovery, *SURVIVED.records)), downtime_s=20)
-    assert (slow.exceeds_downtime, slow.may_exceed_downtime) == (exceeds, not exceeds)
+    assert (slow.judgement.exceeds_downtime, slow.judgement.may_exceed_downtime) == (exceeds, not exceeds)
     assert bool(what_got_worse(row(), slow)) is exceeds
 
 
@@ -67,7 +67,7 @@ def test_the_advice_is_blamed_only_for_a_stall_that_it_brings():
 
 def test_a_row_tells_whether_the_lab_had_to_promote_a_node():
     rows = (row(OPERATOR), row(OPERATOR, targets=[]), row())
-    assert [each.needs_promotion for each in rows] == [True, False, False]
+    assert [each.measured.needs_promotion for each in rows] == [True, False, False]
 
 
 @pytest.mark.parametrize(
@@ -81,8 +81,8 @@ def test_a_row_tells_whether_the_lab_had_to_promote_a_node():
 )
 def test_a_row_with_a_failed_check_is_decided_only_if_all_other_checks_are(doubt):
     failed = replace(SURVIVED, verdict="invalid", why=("One check fails.",))
-    assert row(outcome=failed).is_decided
-    assert not row(outcome=replace(failed, **doubt)).is_decided
+    assert row(outcome=failed).judgement.is_decided
+    assert not row(outcome=replace(failed, **doubt)).judgement.is_decided
 
 
 def test_the_finding_of_a_check_ends_as_a_sentence():
@@ -108,7 +108,7 @@ def test_a_loss_without_a_cause_is_not_called_old_and_has_no_asides():
 
 def test_only_a_loss_of_nearly_all_messages_before_the_last_fault_may_reach_further_back():
     losing = replace(SURVIVED, verdict="invalid", lost=160, causes=(Cause("taken-over", "lost", 160, (), (0.0, 4.0)),))
-    assert row(outcome=losing).reaches_back
+    assert row(outcome=losing).measured.reaches_back
     faults = {"lag": FAULT, "leader": FAULT | {"before": {"acknowledged": 310}}}
     assert not build_row(EVENT["kill-leader"], Claims(), replace(losing, examined={"faults": faults}), "", None).notes
 
@@ -120,7 +120,7 @@ def test_a_fault_that_the_lab_cannot_give_a_system_is_refused_unless_it_plays_th
         EVENT["destroy-leader"].faults(target)
     operated = replace(target, claims=Claims(untried_faults=claims.untried_faults, operated_faults={"destroy": "Did."}))
     assert EVENT["destroy-leader"].faults(operated)[0]["kind"].startswith("destroy:")
-    assert row(claims=operated.claims).operator == "Did."
+    assert row(claims=operated.claims).measured.operator == "Did."
 
 
 def test_bounds_that_round_to_one_second_are_one_figure():
@@ -149,14 +149,14 @@ def test_a_run_that_cannot_tell_whether_it_lost_messages_confirms_no_advice(conf
 
 def test_a_row_tells_how_many_of_its_lost_messages_consumers_missed():
     mixed = row(outcome=replace(SURVIVED, verdict="invalid", lost=2, never_handled=5))
-    assert (mixed.lost, mixed.never_handled) == (7, 5)
+    assert (mixed.measured.lost, mixed.measured.never_handled) == (7, 5)
 
 
 def test_a_failed_check_without_a_loss_says_what_is_damaged():
     why = saying("One check fails.", violation("replicas-agree", "different-content"))
     failed = row(outcome=replace(SURVIVED, verdict="invalid", **why))
     assert failed.reason == "One check fails. The report shows that two replicas list different messages."
-    assert not row(outcome=replace(SURVIVED, verdict="unknown", **why)).findings, "nothing is proven"
+    assert not row(outcome=replace(SURVIVED, verdict="unknown", **why)).judgement.findings, "nothing is proven"
 
 
 def test_a_row_names_a_known_defect_however_long_the_story_is():
@@ -198,7 +198,7 @@ def test_the_age_of_a_loss_says_if_the_run_had_no_older_messages(lost, reaches_b
     ],
 )
 def test_the_handover_of_a_run_that_an_earlier_release_stored_is_read_from_its_text(done, handover):
-    assert row("roll.1", roll="roll", done=done).handover is handover
+    assert row("roll.1", roll="roll", done=done).measured.handover is handover
 
 
 @pytest.mark.parametrize(
@@ -209,4 +209,7 @@ def test_a_loss_is_due_to_the_promotion_only_if_the_old_leader_kept_the_messages
     faults = {"leader": FAULT | {"kind": kind}, OPERATOR: FAULT | {"kind": "promote"}}
     causes = (Cause("taken-over", "lost", 4), Cause("position-reused", "never handled", 3), Cause("unknown", "lost", 2))
     outcome = replace(SURVIVED, verdict="invalid", lost=9, causes=causes, examined={"faults": faults})
-    assert build_row(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).lost_by_promotion == expected
+    assert (
+        build_row(EVENT["kill-leader"], Claims(written=is_written), outcome, "", None).measured.lost_by_promotion
+        == expected
+    )

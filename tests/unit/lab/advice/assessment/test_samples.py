@@ -100,13 +100,17 @@ def test_the_samples_fall_into_different_phases_and_share_a_cluster_only_with_a_
 def test_the_consumers_have_their_own_longest_sample(runs):
     answer_with(runs, 4.0, 4.0, replace(down(1.0), consumer_rto_s=(5.9, 6.5)), 5.0, 4.0)
     (kill,) = assessed(6).rows
-    assert (kill.producers_down_s[0], kill.consumers_down_s, kill.result) == (5.0, (5.9, 6.5), Result.UNDECIDED)
+    assert (kill.measured.producers_down_s[0], kill.measured.consumers_down_s, kill.result) == (
+        5.0,
+        (5.9, 6.5),
+        Result.UNDECIDED,
+    )
 
 
 @pytest.mark.slow
 def test_a_loss_in_a_further_sample_counts(runs):
     left = answer_with(runs, 4.0, 4.0, losing(3, {}), 4.0, 4.0)
-    assert (assessed(6).rows[0].lost, left) == (3, [])
+    assert (assessed(6).rows[0].measured.lost, left) == (3, [])
 
 
 @pytest.mark.slow
@@ -114,7 +118,7 @@ def test_a_loss_in_a_further_sample_counts(runs):
 def test_a_fault_without_a_result_is_no_sample(runs, further, code, taken):
     left = answer_with(runs, 4.0, 4.0, UNDECIDED, 4.0, 4.0, *further)
     result = assessed(6)
-    assert (result.exit_code, result.rows[0].downtime_samples, left) == (code, taken, [])
+    assert (result.exit_code, result.rows[0].measured.downtime_samples, left) == (code, taken, [])
 
 
 @pytest.mark.parametrize("first", [losing(3, {}), down(9.0, producers="after heal", reaction={})])
@@ -126,7 +130,7 @@ def test_a_row_that_no_sample_could_pass_gets_no_further_one(runs, first):
 @pytest.mark.slow
 def test_an_event_that_stops_nothing_gets_one_sample(runs):
     answer_with(runs)
-    assert [each.downtime_samples for each in assessed(6, only="pause-follower,slow-disk").rows] == [2, 1]
+    assert [each.measured.downtime_samples for each in assessed(6, only="pause-follower,slow-disk").rows] == [2, 1]
 
 
 @pytest.mark.slow
@@ -142,7 +146,7 @@ def test_a_call_that_resumes_with_another_limit_keeps_the_samples(runs):
     runs.outcome_of = interrupted
     with pytest.raises(KeyboardInterrupt):
         assessed(10)
-    assert (assessed(60).rows[0].producers_down_s[0], len(runs.plans)) == (9.0, 2)
+    assert (assessed(60).rows[0].measured.producers_down_s[0], len(runs.plans)) == (9.0, 2)
 
 
 @pytest.mark.slow
@@ -167,7 +171,7 @@ def test_every_event_has_plans_for_its_samples(runs):
 def test_a_repetition_keeps_what_waits_for_a_cpu_do_not_explain(runs, samples, longest_s, code):
     runs.slots, left = 2, answer_with(runs, *samples)
     result = assessed(10, only="kill-leader,pause-leader", jobs=2)
-    assert (result.rows[0].producers_down_s[0], result.exit_code, left) == (longest_s, code, [])
+    assert (result.rows[0].measured.producers_down_s[0], result.exit_code, left) == (longest_s, code, [])
 
 
 def test_a_wait_explains_only_the_outage_of_its_own_fault():
@@ -205,7 +209,7 @@ def test_the_cost_has_the_forecast_of_an_event_that_was_not_run(runs, only, expe
 def test_the_fault_is_told_apart_from_the_recovery():
     outcome = replace(SURVIVED, rto_s=(17.6, 17.7), consumer_rto_s=(0.0, 17.7))
     power = row("all", outcome, producers="after heal", lasted_s=5.7, span=(10, 15.7), producers_span=(10, 27.6))
-    assert [power.own_wait_s(who) for who in (PRODUCERS, CONSUMERS)] == pytest.approx([12.0, 12.0])
+    assert [power.measured.own_wait_s(who) for who in (PRODUCERS, CONSUMERS)] == pytest.approx([12.0, 12.0])
     result = assessment(candidate(power))
     assert "producers: 5.7 s of the fault, then up to 12.0 s of recovery" in render_text(result, verbose=False)
     assert "until 12.0 s after the healing" in render_markdown(result)

@@ -32,12 +32,13 @@ from tests.assessments import (
     advised,
     assessment,
     candidate,
+    row_with,
 )
 
 
 @pytest.mark.parametrize("verbose", [False, True])
 def test_the_result_fits_80_columns_and_ends_with_advice_table_three_lines_and_page(verbose):
-    wide = replace(
+    wide = row_with(
         LOSING, event="lag-then-lose-leader", is_accepted=True, waited_for_healing=("producers", "consumers")
     )
     result = assessment(candidate(wide, name="other"), advised(), page=Path("runs/assessment.html"))
@@ -118,10 +119,10 @@ def test_without_root_the_first_line_names_the_skipped_events():
 
 def test_acknowledgements_that_waited_are_no_luck_and_early_ones_are_not_approved():
     waited = Evidence(EvidenceKind.NO_FOLLOWER, 5, 0, 0.3)
-    assert "luck" not in render_text(assessment(candidate(replace(LUCKY, evidence=waited))))
-    early = replace(LUCKY, evidence=replace(waited, acknowledged=5, is_risk=True))
+    assert "luck" not in render_text(assessment(candidate(row_with(LUCKY, evidence=waited))))
+    early = row_with(LUCKY, evidence=replace(waited, acknowledged=5, is_risk=True))
     assert advice_state(candidate(early)) is AdviceState.ONLY_AT_RISK
 
 
 def test_markdown_names_a_result_against_the_forecast():
-    assert "Unforeseen." in render_markdown(assessment(candidate(replace(LOSING, against_forecast="Unforeseen."))))
+    assert "Unforeseen." in render_markdown(assessment(candidate(row_with(LOSING, against_forecast="Unforeseen."))))

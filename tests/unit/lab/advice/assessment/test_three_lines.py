@@ -42,11 +42,12 @@ from tests.assessments import (
     assessment,
     candidate,
     cured,
+    row_with,
 )
 
-CLEAN = replace(SAFE, redelivered=0)
+CLEAN = row_with(SAFE, redelivered=0)
 PASSED = [replace(CLEAN, event=f"event-{number}") for number in range(4)]
-STOPPED = replace(CLEAN, event="kill-leader", waited_for_healing=("producers",))
+STOPPED = row_with(CLEAN, event="kill-leader", waited_for_healing=("producers",))
 GROUP = (GroupOutage("broker-a", 9.0, 100, until_healed=True),)
 
 
@@ -69,7 +70,7 @@ def lines_of(result):
     ],
 )
 def test_a_service_that_stays_down_is_not_green(changed, stop):
-    result = assessment(candidate(replace(STOPPED, **changed)))
+    result = assessment(candidate(row_with(STOPPED, **changed)))
     assert (service_stop(result.rows[0]), result.exit_code) == (stop, 3 if stop is Stop.ENDLESS else 0)
     assert (headline_tone(result) == "valid") == (stop is None)
     assert ("stopped" in verdict_sentence(result)) is (stop not in (None, Stop.ENDLESS))
@@ -79,11 +80,11 @@ def test_a_service_that_stays_down_is_not_green(changed, stop):
     ("row", "more", "level", "words"),
     [
         (UNTRIED, {}, RiskLevel.UNKNOWN, "1 event was not tried, so messages may be lost"),
-        (replace(UNTRIED, gates_only_loss=True), {}, RiskLevel.UNKNOWN, "1 event was not tried"),
-        (replace(UNDECIDED, is_accepted=True), {}, RiskLevel.UNKNOWN, "1 event is undecided"),
+        (row_with(UNTRIED, gates_only_loss=True), {}, RiskLevel.UNKNOWN, "1 event was not tried"),
+        (row_with(UNDECIDED, is_accepted=True), {}, RiskLevel.UNKNOWN, "1 event is undecided"),
         (SAFE, {"omitted_events": ("a", "b")}, RiskLevel.UNKNOWN, "2 events were not tried"),
         (LUCKY, {}, RiskLevel.UNPROMISED, "may have been luck"),
-        (replace(LOSING, is_accepted=True), {}, RiskLevel.FAILS, "(412 of 4,020; accepted)"),
+        (row_with(LOSING, is_accepted=True), {}, RiskLevel.FAILS, "(412 of 4,020; accepted)"),
         (STOPPED, {}, RiskLevel.STOPS, "sends stop until"),
     ],
 )
@@ -94,14 +95,14 @@ def test_what_is_unknown_or_excused_never_reads_as_safe(row, more, level, words)
 
 
 def test_a_cluster_that_has_passed_all_its_events_is_green():
-    result = assessment(candidate(*PASSED, replace(UNTRIED, is_applicable=False)))
+    result = assessment(candidate(*PASSED, row_with(UNTRIED, is_applicable=False)))
     assert (worst_risk_level(result), lines_of(result)[2]) == (RiskLevel.SAFE, "Nothing, since nothing changes.")
 
 
 def test_the_change_is_praised_only_for_the_events_that_it_was_run_on():
     hopeless = replace(LOSING, event="disk-full", advice=Advice(is_unavoidable=True))
     undecided = replace(LOSING, event="pause-leader")
-    rows = (replace(cured(LOSING), is_promised=False), UNSYNCED, UNDECIDED, STOPPED)
+    rows = (row_with(cured(LOSING), is_promised=False), UNSYNCED, UNDECIDED, STOPPED)
     one = candidate(LOSING, UNSYNCED, hopeless, undecided, STOPPED, SAFE, changes=(ACKS,), advised_rows=rows)
     benefit = advice_benefit(one)
     assert (benefit.cured, benefit.unpromised, benefit.still_failing) == ([LOSING], [LOSING], [UNSYNCED])
@@ -116,14 +117,14 @@ def test_the_change_is_praised_only_for_the_events_that_it_was_run_on():
     [(0, (102, 7), Duplicates(102, 0)), (None, (4,), Duplicates(4, None)), (5, (5, 0, None), None)],
 )
 def test_duplicates_are_a_cost_if_the_advice_raises_their_number(before, after, added):
-    advised_rows = [replace(LOSING, second_copies=copies) for copies in after]
-    assert added_duplicates([replace(LOSING, second_copies=before), LUCKY], advised_rows) == added
+    advised_rows = [row_with(LOSING, second_copies=copies) for copies in after]
+    assert added_duplicates([row_with(LOSING, second_copies=before), LUCKY], advised_rows) == added
 
 
 def test_the_cost_has_the_duplicates_and_no_latency_that_may_be_noise():
     rough = LatencyCost((Difference("median", Spread((12.0,)), Spread((44.0,)), is_rough=True),))
-    first = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(replace(cured(LOSING), second_copies=102),), latency_cost=rough)
-    one = candidate(replace(LOSING, second_copies=0), steps=(first,))
+    first = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(row_with(cured(LOSING), second_copies=102),), latency_cost=rough)
+    one = candidate(row_with(LOSING, second_copies=0), steps=(first,))
     assert "102 messages were stored twice instead of none" in lines_of(assessment(one))[2]
     assert "44 ms" not in render_text(assessment(one), verbose=False)
     slower = replace(first, latency_cost=COST)
@@ -132,11 +133,11 @@ def test_the_cost_has_the_duplicates_and_no_latency_that_may_be_noise():
 
 
 def test_a_group_that_stops_only_with_the_advice_is_a_cost():
-    stopped = replace(cured(LOSING), needs_promotion=True, groups_down=GROUP)
+    stopped = row_with(cured(LOSING), needs_promotion=True, groups_down=GROUP)
     step = AdviceStep(Goal.ONE_NODE, (ACKS,), rows=(stopped,))
     assert advice_cost(candidate(LOSING), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
     assert not advice_cost(candidate(stopped), [step]).new_stops
-    whole = replace(LOSING, needs_promotion=True, waited_for_promotion=True)
+    whole = row_with(LOSING, needs_promotion=True, waited_for_promotion=True)
     assert advice_cost(candidate(whole), [step]).new_stops == {Stop.ONE_GROUP: [stopped]}
     assert not advice_benefit(candidate(whole, steps=(step,))).still_stopping
 
@@ -172,7 +173,7 @@ def test_each_form_has_the_three_lines_and_the_advice_before_the_table():
 
 def test_a_known_defect_is_named_with_its_remedy_and_explained_only_on_request():
     (defect,) = selected_defects(["full-ext4"])
-    row = replace(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
+    row = row_with(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
     brief = cause_line(row, defects=[defect])
     assert defect.id in brief
     assert defect.mitigation in brief
@@ -183,18 +184,18 @@ def test_a_known_defect_is_named_with_its_remedy_and_explained_only_on_request()
 def test_a_release_is_advised_only_in_the_words_of_the_verdict():
     """These name the defects that the release adds."""
     (defect,) = selected_defects(["nats-hidden-stream"])
-    row = replace(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
+    row = row_with(UNSYNCED, causes=(Cause("known-defect", "lost", 1630),), known_losses=(defect.id,))
     assert cause_line(row, defects=[defect]) == row.reason
 
 
 def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
     settings = read_configuration(None, system="nats").settings
     unsynced = Cause("power-lost", "lost", 1630, settings={"sync_interval": "always"})
-    assert cause_line(replace(UNSYNCED, causes=(unsynced,)), settings).endswith("because `sync_interval` is `2m`.")
-    assert cause_line(replace(UNSYNCED, causes=(unsynced,))).endswith("`sync_interval` is not `always`.")
+    assert cause_line(row_with(UNSYNCED, causes=(unsynced,)), settings).endswith("because `sync_interval` is `2m`.")
+    assert cause_line(row_with(UNSYNCED, causes=(unsynced,))).endswith("`sync_interval` is not `always`.")
     for cause in (replace(unsynced, messages=9), replace(unsynced, name="corrupted")):
-        assert cause_line(replace(UNSYNCED, causes=(cause,)), settings) == UNSYNCED.reason
-    assert "You lose 9 messages only if you promote" in cause_line(replace(LOSING, lost_by_promotion=9))
+        assert cause_line(row_with(UNSYNCED, causes=(cause,)), settings) == UNSYNCED.reason
+    assert "You lose 9 messages only if you promote" in cause_line(row_with(LOSING, lost_by_promotion=9))
 
 
 def test_a_page_links_only_to_itself_and_no_relative_path_spells_out_a_local_one(tmp_path, monkeypatch):
@@ -234,7 +235,7 @@ HANGS = ProgramRow(ProgramResult.STUCK, stuck=("shop-1",))
         (CLEAN, STALLS, True, False),
         (STOPPED, STALLS, False, False),
         (STOPPED, HANGS, True, False),
-        (replace(CLEAN, producers_down_s=(9.0, None)), HANGS, False, False),
+        (row_with(CLEAN, producers_down_s=(9.0, None)), HANGS, False, False),
     ],
 )
 def test_the_programs_are_blamed_only_for_what_the_cluster_is_cleared_of(row, programs, is_own, is_unexplained):

@@ -10,17 +10,18 @@ from lab.advice.assessment.event_choice import refuse_unknown_events
 from lab.advice.assessment.rendering.first_screen import cautions
 from lab.advice.assessment.rendering.opening import opening_text
 from lab.advice.assessment.rendering.summary import verdict_text
-from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.row_evidence import Evidence, EvidenceKind
 from lab.errors import PlanError
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.systems.registry import product_of
+from tests.assessments import made_row, row_with
 from tests.unit.lab.advice.audit.applications import beside_cluster, pom
 from tests.unit.lab.advice.audit.clusters import edited
 from tests.unit.lab.advice.audit.folders import written
 
-PASSED = Row("destroy-leader", "The leader loses its disk", "valid", lost=0, is_promised=True, is_decided=True)
+PASSED = made_row("destroy-leader", "The leader loses its disk", "valid", lost=0, is_promised=True, is_decided=True)
 
 
 @pytest.fixture(autouse=True)
@@ -54,7 +55,7 @@ def test_the_weakest_topic_is_tried_unless_the_user_names_one(replicas, topic, t
         (1, PASSED, "unknown"),
         (3, PASSED, "valid"),
         (1, replace(PASSED, event="late-requests"), "valid"),
-        (1, replace(PASSED, is_accepted=True), "valid"),
+        (1, row_with(PASSED, is_accepted=True), "valid"),
     ],
 )
 def test_only_a_worse_forecast_of_an_untried_topic_keeps_it_from_passing(replicas, row, verdict, tmp_path):
@@ -146,5 +147,5 @@ def test_an_application_in_java_gets_the_java_client(tmp_path):
     ],
 )
 def test_what_an_event_that_only_does_not_name_may_show(shown, gate):
-    row = replace(PASSED, gates_only_loss=True, **shown)
-    assert (row.gate, replace(row, is_accepted=True).gate) == (gate, "valid")
+    row = row_with(PASSED, gates_only_loss=True, **shown)
+    assert (row.gate, row_with(row, is_accepted=True).gate) == (gate, "valid")

@@ -82,7 +82,7 @@ def test_a_limit_is_no_defect_of_the_system(runs, cause, is_unavoidable):
     runs.outcome_of = lambda plan: replace(SURVIVED, verdict="invalid", never_handled=75, causes=causes)
     (losing,) = assess(only="late-requests").rows
     assert losing.advice.is_unavoidable is is_unavoidable
-    assert is_unavoidable or not losing.against_forecast
+    assert is_unavoidable or not losing.judgement.against_forecast
 
 
 @pytest.mark.slow
@@ -159,6 +159,10 @@ def test_an_event_is_not_charged_with_an_outage_that_began_before_it():
     run = replace(SURVIVED, rto_s=(1.3, 1.4), outages=(before,), outages_without_fault=(before,))
     outcome = examine_evidence(run, {"records": [], "faults": faults}, ())
     event = build_row(next(one for one in EVENTS if one.name == "isolate-leader"), Claims(), outcome, "", None)
-    assert (event.producers_down_s, event.needs_promotion, service_stop(event)) == ((0.0, 0.17), True, None)
+    assert (event.measured.producers_down_s, event.measured.needs_promotion, service_stop(event)) == (
+        (0.0, 0.17),
+        True,
+        None,
+    )
     shown = render_text(assessment(candidate(event)), 200, verbose=False)
     assert "isolate-leader: apart from the event, sends were down for 1.3–1.4 s" in shown

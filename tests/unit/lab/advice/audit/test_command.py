@@ -11,12 +11,13 @@ from click.testing import CliRunner
 from lab.advice.assessment.audited_rows import AuditedRows
 from lab.advice.assessment.rendering.first_screen import cautions, split_cautions
 from lab.advice.assessment.rendering.opening import opening_text
-from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.events.catalogue import EVENTS
 from lab.cli.main import main
 from lab.plan.plan_from_tables import plan_from_tables
+from tests.assessments import made_row
 from tests.unit.lab.advice.audit.clusters import EXAMPLES, SYSTEMS, audited, consumer, edited
 
 ALWAYS = ("*.conf", "store_dir", "sync_interval: always\nstore_dir")
@@ -114,7 +115,7 @@ def row_of(folder, name, **measured):
     configuration = read_configuration(folder, with_server=False)
     rows = AuditedRows(configuration, plan_from_tables(configuration.tables)[0])
     event = next(event for event in EVENTS if event.name == name)
-    return rows.add_forecast(Row(name, event.title, "valid", is_promised=True, **measured), event, {})
+    return rows.add_forecast(made_row(name, event.title, "valid", is_promised=True, **measured), event, {})
 
 
 @pytest.mark.slow
@@ -130,8 +131,8 @@ def row_of(folder, name, **measured):
 def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_path):
     folder = edited(tmp_path / "conf", "nats", ALWAYS, *edits)
     row = row_of(folder, event)
-    assert (row.is_promised, [one.kind for one in row.contradicted_by]) == (False, [kind])
-    assert row_of(folder, "late-requests").is_promised
+    assert (row.judgement.is_promised, [one.kind for one in row.judgement.contradicted_by]) == (False, [kind])
+    assert row_of(folder, "late-requests").judgement.is_promised
     candidate = Candidate(
         configuration=Configuration("conf", {}),
         name="conf",
@@ -141,16 +142,16 @@ def test_a_finding_takes_the_promise_from_its_rows_only(event, kind, edits, tmp_
         shape="",
         rows=(row,),
     )
-    assert row.contradicted_by[0].sentence in cautions(Assessment((candidate,)))[0]
-    assert row.contradicted_by[0].problem in split_cautions(Assessment((candidate,)))[0][0]
-    assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).is_promised
+    assert row.judgement.contradicted_by[0].sentence in cautions(Assessment((candidate,)))[0]
+    assert row.judgement.contradicted_by[0].problem in split_cautions(Assessment((candidate,)))[0][0]
+    assert row_of(edited(tmp_path / "sound", "nats", ALWAYS), event).judgement.is_promised
 
 
 @pytest.mark.slow
 def test_a_consumer_that_the_lab_leaves_out_takes_the_promise_too(tmp_path):
     folder = edited(tmp_path / "conf", "nats")
     (folder / "mail.json").write_text('{"durable_name": "mail", "ack_policy": "none"}')
-    assert [one.kind for one in row_of(folder, "kill-consumer").contradicted_by] == ["early-acknowledgement"]
+    assert [one.kind for one in row_of(folder, "kill-consumer").judgement.contradicted_by] == ["early-acknowledgement"]
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_a_consumer_that_the_lab_leaves_out_takes_the_promise_too(tmp_path):
     ],
 )
 def test_a_run_that_is_worse_than_its_forecast_is_pointed_out(event, measured, contradicts):
-    assert bool(row_of(EXAMPLES / "nats", event, **measured).against_forecast) is contradicts
+    assert bool(row_of(EXAMPLES / "nats", event, **measured).judgement.against_forecast) is contradicts
 
 
 def errors_in(source):

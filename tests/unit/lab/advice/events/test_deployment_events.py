@@ -1,7 +1,5 @@
 """How lose-zone, restart, restart-all and consumer-away follow a user's files."""
 
-from dataclasses import replace
-
 import pytest
 
 from lab.advice.assessment.result import Goal
@@ -14,6 +12,7 @@ from lab.advice.events.placement import HOST, ZONE, Placement
 from lab.advice.findings.forecast import Loss, Service
 from lab.apps.fault_steps.target import NotApplicableError
 from lab.errors import PlanError
+from tests.assessments import row_with
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.advice.audit.clusters import EXAMPLES, edited
 from tests.unit.lab.advice.events.fitted_events import Fitted
@@ -171,7 +170,7 @@ def test_a_limit_is_scaled_down_unless_advice_removes_it(setting, changed, scale
 )
 def test_a_loss_beyond_a_limit_counts_only_for_an_error_or_a_named_event(system, settings, is_error):
     def gate_after_loss(event):
-        return replace(untried_row(event, ""), verdict="invalid", lost=91).gate
+        return row_with(untried_row(event, ""), verdict="invalid", lost=91).gate
 
     fitted = Fitted("consumer-away", None, system=system, settings=settings)
     assert gate_after_loss(fitted.event) == ("invalid" if is_error else "valid")

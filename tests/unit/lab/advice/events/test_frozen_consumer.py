@@ -15,7 +15,7 @@ from lab.apps.fault_steps.target import OnlyIfNamedError
 from lab.errors import PlanError
 from nemesis.targets import BUSY_CONSUMER, resolve
 from nemesis.world import Role, RoleReport
-from tests.assessments import SAFE
+from tests.assessments import SAFE, row_with
 from tests.unit.lab.advice.assessment.sample_rows import FAULT, SURVIVED
 from tests.unit.lab.advice.audit.clusters import EXAMPLES
 from tests.unit.lab.advice.events.fitted_events import Fitted
@@ -66,10 +66,10 @@ def test_rocketmq_gets_consumers_that_share_their_queues():
 
 
 def test_an_event_that_is_left_out_is_not_green_and_changes_neither_the_exit_code_nor_the_advice():
-    row = replace(untried_row(PAUSE_CONSUMER, "too long"), is_left_out=True)
+    row = row_with(untried_row(PAUSE_CONSUMER, "too long"), is_left_out=True)
     assert (row.result.gate, row.gate) == ("unknown", "valid")
     assert Table([SAFE, row]).has_survived
-    assert not Table([SAFE, replace(row, is_left_out=False)]).has_survived
+    assert not Table([SAFE, row_with(row, is_left_out=False)]).has_survived
 
 
 @pytest.mark.parametrize(

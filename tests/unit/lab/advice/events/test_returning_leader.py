@@ -46,7 +46,7 @@ def test_a_loss_without_the_procedure_is_told_and_changes_no_exit_code(pair):
     assert [(plan.name, plan.cluster.returns) for plan in plans] == [(NAME, "copied"), (UNPREPARED, "as-slave")]
     assert plans[0].aging.until == "rolled-file"
     assert any(f"{plans[0].load.message_bytes:,} bytes" in note for note in row.notes)
-    assert (assessment.exit_code, row.lost, row.advice) == (0, 0, None)
+    assert (assessment.exit_code, row.measured.lost, row.advice) == (0, 0, None)
     told = row.to_json()["without_procedure"]
     assert (told["verdict"], told["lost"], told["known_losses"]) == ("invalid", 40, ["returning-slave-ahead"])
     risk, *_ = three_lines(assessment, assessment.candidates[0])
@@ -89,7 +89,7 @@ def test_an_asynchronous_pair_gets_one_run_with_the_advice_and_is_accepted_with_
 
     _, row, plans = pair(outcome_of, 'brokerRole = "ASYNC_MASTER"\n', only=(), accept="lag-then-lose-leader")
     assert [plan.name for plan in plans] == [NAME, NAME]
-    assert (row.lost, row.advice.is_confirmed, row.is_accepted) == (30, True, True)
+    assert (row.measured.lost, row.advice.is_confirmed, row.policy.is_accepted) == (30, True, True)
 
 
 @pytest.mark.parametrize(
