@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from checkers.facts.availability.deliveries import consumer_groups
-from checkers.facts.availability.outages import NOTABLE_NS, Outage, fault_end
+from checkers.facts.availability.outages import MIN_OUTAGE_NS, NOTABLE_NS, Outage, fault_end
 from checkers.facts.availability.timeline import Requests, Timeline
 from checkers.facts.facts import Facts
 from checkers.facts.faults.recorded_fault import RecordedFault
@@ -43,14 +43,27 @@ class Backlogs:
         history = self._facts.history
         return [one for one in self._facts.windows if absent_hosts(history, one) and hits_consumer(history, one)]
 
+    def _spare_ns(self, wait: Outage, begin: int, end: int) -> int:
+        """Return the longest part of a span in which one consumer polled, or was stopped by a fault."""
+        absent_ns = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
+        return max(*self.members(wait).asking_ns(begin, end), *absent_ns, 0)
+
     def were_all_busy(self, wait: Outage) -> bool:
-        """Tell whether every consumer handled messages for nearly all of a wait. One that a fault has stopped is not
-        busy, and no backlog explains a failed read."""
-        if wait.timeline.requests is not Requests.MESSAGES:
+        """Tell whether every consumer handled messages for nearly all of a wait. No backlog explains a failed read."""
+        begin, end = wait.certain
+        is_of_messages = wait.timeline.requests is Requests.MESSAGES
+        return is_of_messages and self._spare_ns(wait, begin, end) < MIN_SPARE_SHARE * (end - begin)
+
+    def began_as_backlog(self, wait: Outage) -> bool:
+        """Tell whether a wait began after a fault while none was in force, and consumers had hardly any spare time
+        until its end or the next fault. Then it is not that fault's."""
+        if wait.timeline.requests is not Requests.MESSAGES or wait.fault is None:
             return False
         begin, end = wait.certain
-        absent_ns = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
-        return max(*self.members(wait).asking_ns(begin, end), *absent_ns, 0) < MIN_SPARE_SHARE * (end - begin)
+        if fault_end(wait.fault) >= begin or any(fault.covers(begin) for fault in self._facts.windows):
+            return False
+        end = min([end, *(fault.inject_begin for fault in wait.other_faults if fault.inject_begin > begin)])
+        return self._spare_ns(wait, begin, end) < max(min(MIN_OUTAGE_NS, end - begin), MIN_SPARE_SHARE * (end - begin))
 
     def have_all_polled(self, wait: Outage) -> bool:
         """Tell whether every consumer polled in vain for long enough to rule out that it was just busy."""

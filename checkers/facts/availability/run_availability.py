@@ -43,6 +43,8 @@ class Availability:
             for outage in map(attribution.attributed, find_outages(timeline, facts.windows, load)):
                 if timeline.direction is Direction.DELIVERY and self._is_explained(facts, backlogs, outage):
                     self.explained.append(outage)
+                elif backlogs.began_as_backlog(outage):
+                    self.by_timeline[timeline].append(self._while_needed(facts, replace(outage, fault=None)))
                 else:
                     self.by_timeline[timeline].append(self._while_needed(facts, self._continued(facts, outage)))
         timelines = filter(None, [*self.sends, *self.waits, self.reads])
