@@ -1,4 +1,4 @@
-/* Reads the lines of a history of format 1 (checkers/history/event.py) as rows of the tables in
+/* Reads the lines of a history (checkers/history/event.py) as rows of the tables in
  * checkers/history/builder.py.
  *
  * It does what the builder's `add` does with a plain event, without an object for each line, name and number. An event

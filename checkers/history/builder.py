@@ -209,7 +209,7 @@ class HistoryBuilder:
                 else:
                     self._complete(event, index, process, invocation)
             except _SHAPE_ERRORS as error:
-                self._breach(RULE_PAIRED, index, f"event {index} ({f} {event.type}) is not of format 1: {error}")
+                self._breach(RULE_PAIRED, index, f"event {index} ({f} {event.type}) is malformed: {error}")
         self._count = index + 1
         self._last_time = last
 

@@ -9,9 +9,11 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-FORMAT_VERSION: Final = 1
-FORMAT_WITH_FEATURES: Final = 2
-"""The format of a history that a reader of format 1 would misjudge; see features.py."""
+FORMAT: Final = 3
+"""The format of the histories that this version writes. It reads all earlier ones, and refuses later ones.
+
+Raise it once in each release that records something which the previous release would misjudge or overlook.
+"""
 
 INVOKE: Final = "invoke"
 OK: Final = "ok"

@@ -9,15 +9,13 @@ from checkers.declarations.claims import Abilities, Claims, with_typed_remedies
 from checkers.declarations.client_departures import ClientDeparture
 from checkers.declarations.words import Words
 from checkers.declarations.workload_traits import Traits
-from checkers.history.event import FORMAT_VERSION, FORMAT_WITH_FEATURES
-from checkers.history.features import unknown_features
+from checkers.history.event import FORMAT
 from checkers.history.older_meta import (
     lacks_min_in_sync,
     upgraded_meta,
     with_claims_about_service,
     with_rerouting,
 )
-from checkers.text.escaping import clipped, visible_line
 
 
 class GroupMeta(msgspec.Struct, frozen=True):
@@ -241,8 +239,6 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     """The plan's `cluster.tcp`. With "linux" a request may arrive long after a cut."""
     unheld: list[str] = msgspec.field(default_factory=list)
     """Demands of the meta event that no check enforces any more."""
-    features: list[str] = msgspec.field(default_factory=list)
-    """What a reader must know to judge the history. Format 1 lists none, and is judged by all that it contains."""
     traits: Traits = msgspec.field(default_factory=Traits)
     """How the workload differs from plain sends."""
 
@@ -358,26 +354,20 @@ class MetaError(ValueError):
 
 
 class NewerFormatError(MetaError):
-    """The history has a format or a feature that only a later version knows."""
+    """The history has a format that only a later version knows."""
 
 
 class _Format(msgspec.Struct, frozen=True):
-    """The keys of the meta event that are read first, since a later version may have changed all others."""
+    """The key of the meta event that is read first, since a later version may have changed all others."""
 
-    format: int = FORMAT_VERSION
-    features: list[str] | None = None
+    format: int = 1
 
 
 def _check_format(stated: _Format) -> None:
     """Raise `MetaError` unless this version can judge a history of that format."""
-    if stated.format not in (FORMAT_VERSION, FORMAT_WITH_FEATURES):
-        error = NewerFormatError if stated.format > FORMAT_WITH_FEATURES else MetaError
-        raise error(f"the history is of format {stated.format}; this program reads formats 1 and 2")
-    if stated.format == FORMAT_WITH_FEATURES and stated.features is None:
-        raise MetaError("the history is of format 2, but its meta event has no list of `features`")
-    if unknown := unknown_features(stated.features or ()):
-        names = visible_line(clipped(", ".join(unknown), 200))
-        raise NewerFormatError(f"the history uses features of a later version: {names}")
+    if not 1 <= stated.format <= FORMAT:
+        error = NewerFormatError if stated.format > FORMAT else MetaError
+        raise error(f"the history is of format {stated.format}; this program reads formats 1 to {FORMAT}")
 
 
 def parse_meta(value: Any) -> Meta:

@@ -4,8 +4,6 @@ from typing import Any, Final
 
 import msgspec
 
-FORMAT: Final = 1
-"""The format with which a recording begins. `merge.write_history` raises it if the events need that."""
 LAB: Final = "lab"
 NEMESIS: Final = "nemesis"
 

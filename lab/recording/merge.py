@@ -5,7 +5,6 @@ import contextlib
 import heapq
 import io
 import os
-import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from compression import zstd
 from pathlib import Path
@@ -14,7 +13,6 @@ from typing import BinaryIO, Literal
 import msgspec
 
 from checkers.history.compression import LINE_MAX
-from checkers.history.features import FeatureFinder, with_features
 from checkers.safe_files import open_regular, read_regular
 from lab.errors import SetupError
 from lab.recording.event import Event, encode_line
@@ -66,18 +64,13 @@ def _order(item: Event) -> tuple[bool, int, bool]:
 
 def write_history(path: Path, events: Iterable[Event], progress: Callable[[str], None] = lambda _step: None) -> int:
     """Write events as zstd-compressed JSON lines; return their number. The file appears only when it is complete, even
-    if several processes write it at once.
-
-    If the events use features of format 2, the meta event gets that format and their names.
-    """
+    if several processes write it at once."""
     count = 0
-    features = FeatureFinder()
     temporary = path.with_name(f".{path.name}.{os.getpid()}-{os.urandom(4).hex()}")
     try:
         with create_compressed(temporary, "xb") as out:
             lines = bytearray()
             for count, item in enumerate(events, 1):
-                features.add(item)
                 lines += encode_line(item)
                 lines += b"\n"
                 if len(lines) >= BATCH_BYTES:
@@ -85,8 +78,6 @@ def write_history(path: Path, events: Iterable[Event], progress: Callable[[str],
                     lines.clear()
                     progress(f"merged {count:,} events")
             out.write(lines)
-        if features.found:
-            _list_features(temporary, features.found)
         temporary.replace(path)
     except BaseException:
         temporary.unlink(missing_ok=True)
@@ -101,19 +92,6 @@ def create_compressed(path: Path, mode: Literal["wb", "xb"]) -> BinaryIO:
         zstd.CompressionParameter.checksum_flag: True,
     }
     return io.BufferedWriter(zstd.ZstdFile(path, mode, options=options))
-
-
-def _list_features(path: Path, features: Iterable[str]) -> None:
-    """Rewrite a history with its features in the first line. They are known only after the last event, and copying the
-    bytes is much faster than decoding the journals twice."""
-    with zstd.open(path) as lines:
-        first = msgspec.json.decode(lines.readline())
-        if first["f"] != "meta":  # the run ended before its load, and no reader accepts such a file
-            return
-        path.unlink()
-        with create_compressed(path, "xb") as out:
-            out.write(encode_line({**first, "value": with_features(first["value"], features)}) + b"\n")
-            shutil.copyfileobj(lines, out)
 
 
 def merge_journals(

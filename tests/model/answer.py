@@ -26,7 +26,6 @@ from lab.stages.results.judged_run import judge_run
 from lab.stages.results.outcome import read_outcome
 from lab.stages.results.trusted_code import code_of_plan
 from tests.outage_recount import disagreements
-from tests.released.findings import assert_no_release_overlooks
 
 NO_CAUSE = "unknown"
 ROUNDING_S = 0.001
@@ -102,7 +101,6 @@ def answer_about(run):
     facts = gather(history, folder.path)
     with mock.patch("checkers.judging.judgement.gather", return_value=facts):  # they are needed below, too
         verdict = judge_run(folder.path, code_of_plan(run.plan), history=history)
-    assert_no_release_overlooks(verdict.records, history.meta.features)
     folder.verdict.write_bytes(verdict.encode())
     delivery = verdict.record("delivery")
     return Answer(

@@ -58,7 +58,6 @@ def test_a_shortage_is_announced_and_ends_the_load(tmp_path, monkeypatch, shown,
     history = load_history(path)
     verdict = judge(path)
     assert [event.value["resource"] for event in history.lab(SHORTAGE)] == [resource]
-    assert SHORTAGE in history.meta.features
     assert len(history.sends) < 350
     assert verdict.valid is valid
     assert verdict.record("acknowledged-survive").valid is (Validity.VALID if scenario is SOUND else valid)

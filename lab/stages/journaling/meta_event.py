@@ -9,6 +9,7 @@ import msgspec
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.workload_traits import Traits
+from checkers.history.event import FORMAT
 from lab.hosts.kernel.mount_points import is_in_memory
 from lab.plan.duration import NS_PER_S
 from lab.plan.plan import FAST_HEAL, Plan
@@ -17,7 +18,6 @@ from lab.plan.schedules.threads import Kind, routes_with_members, threads_of
 from lab.plan.settings.restart_hazards import possible_hazards
 from lab.plan.settings.sentences import shown_settings
 from lab.plan.topology import NAMESRV, Topology, site_latencies
-from lab.recording.event import FORMAT
 from lab.stages.checking.demands import waived_by_load
 from lab.stages.checking.simulation import NOT_JUDGED
 from lab.stages.run_size import has_stores_in_folder

@@ -5,17 +5,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-import msgspec
-
 from checkers.declarations.check_names import code_of
 from checkers.explanation.losses.loss_faults import explained_losses
 from checkers.facts.facts import Facts, gather
 from checkers.history.event import Event
-from checkers.history.features import FeatureFinder
 from checkers.judging.judgement import CHECKERS, judge, record_with_faults
 from checkers.results.reasons import texts_of
 from checkers.results.verdict import Anomaly, Record, Severity, Verdict
-from tests.released.findings import assert_no_release_overlooks
 from tests.unit.checkers.call_phrases import CallTeller
 from tests.unit.checkers.phrases import split_fields, split_outside_quotes
 from tests.unit.checkers.raft import THREE, RaftStory, declared_story
@@ -97,21 +93,11 @@ class Script:
         self.events()
         return gather(self.teller.story.history(), self.folder)
 
-    def features(self) -> set[str]:
-        """Return the features that the lab would list in the present history."""
-        finder = FeatureFinder()
-        for event in self.events():
-            finder.add(msgspec.to_builtins(event))
-        return finder.found
-
     def verdict(self, options: str) -> Verdict:
-        verdict = judge(self.events(), self.folder, **split_fields(options)[1])
-        assert_no_release_overlooks(verdict.records, self.features())
-        return verdict
+        return judge(self.events(), self.folder, **split_fields(options)[1])
 
     def do_check(self, name: str) -> list[str]:
         self.record = CHECKS[code_of(name or self.usual_check)](self.facts())
-        assert_no_release_overlooks([self.record], self.features())
         return render_record(self.record, self.events())
 
     def do_show(self, name: str) -> list[str]:

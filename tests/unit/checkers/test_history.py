@@ -130,8 +130,8 @@ def test_what_is_no_history_is_refused(tmp_path: Path) -> None:
     path.write_bytes(b"")
     with pytest.raises(HistoryError, match="no meta event"):
         load_history(path)
-    path.write_bytes(b'{"index":0,"time":0,"process":"lab","type":"info","f":"meta","value":{"format":2}}\n')
-    with pytest.raises(HistoryError, match="format 2"):
+    path.write_bytes(b'{"index":0,"time":0,"process":"lab","type":"info","f":"meta","value":{"format":99}}\n')
+    with pytest.raises(HistoryError, match="format 99"):
         load_history(path)
     path.write_bytes(b"hello\n")
     with pytest.raises(HistoryError, match="line 1"):

@@ -393,13 +393,13 @@ def test_a_lab_history_of_another_version_is_refused() -> None:
     """As are gaps and answers of another shape."""
     events = lab_events()
     meta = msgspec.json.encode(Event(0, 0, "lab", "info", "meta", {"format": 9})).decode() + "\n"
-    with pytest.raises(FormatError, match="line 1: the history is of format 9; this program reads formats 1 and 2"):
+    with pytest.raises(FormatError, match="line 1: the history is of format 9; this program reads formats 1 to "):
         imported(meta, "append-log")
     text = "".join(msgspec.json.encode(event).decode() + "\n" for event in events if event.index != 4)
     with pytest.raises(FormatError, match="line 5: event number 4 carries index 5"):
         imported(text, "append-log")
     events[6].value = {"t/a/0": [["r/0/0", 0]]}
-    with pytest.raises(FormatError, match=r"line 7: event 6 \(poll ok\) is not of format 1"):
+    with pytest.raises(FormatError, match=r"line 7: event 6 \(poll ok\) is malformed"):
         imported("".join(msgspec.json.encode(event).decode() + "\n" for event in events), "append-log")
 
 

@@ -8,6 +8,7 @@ import pytest
 
 from checkers.history.builder import load_history
 from checkers.history.drain_parts import DRAIN_PART
+from checkers.history.event import FORMAT
 from checkers.history.files import read_events
 from checkers.judging.judgement import judge
 from lab.load.workloads import draining
@@ -115,7 +116,7 @@ def slow_run(tmp_path_factory):
 def test_a_slow_read_in_parts_is_valid_and_earlier_releases_refuse_it(slow_run):
     path = slow_run / "history.jsonl.zst"
     assert judge(path).valid.word == "valid"
-    assert "drain-parts" in load_history(path).meta.features
+    assert load_history(path).meta.format == FORMAT
     assert [event.type for event in read_events(path) if event.f == "drain"] == ["invoke", "ok"] * 2
 
 
