@@ -65,7 +65,7 @@ from checkers.facts.run_length import shortage_text
 from checkers.history.columns import History
 from checkers.history.lab_events import SHORTAGE
 from checkers.history.meta import Meta
-from checkers.programs.result import ACKNOWLEDGED_KEYS, FAILED_SENDS, LOST_KEYS
+from checkers.programs.result import ACKNOWLEDGED_KEYS, FAILED_SENDS, LOST_KEYS, parse_programs_result
 from checkers.results.call_results import NOT_LINEARIZABLE
 from checkers.results.reasons import (
     Reason,
@@ -385,6 +385,7 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     undecided = len(facts.lost.undecided)
     promised += sum(record.counts.get(ACKNOWLEDGED_KEYS, 0) for record in records)
     lost += sum(record.counts.get(LOST_KEYS, 0) for record in records)
+    unhandled += _never_handled_keys(records)
     never_handled = f"{'was' if unhandled == 1 else 'were'} never handled"
     if lost:
         further = f", and {unhandled:,} more {never_handled}" if unhandled else ""
@@ -435,6 +436,13 @@ def _unknown_text(facts: Facts, records: Sequence[Record], promised: int) -> str
     if facts.history.lab(SHORTAGE) and have_survived and promised:
         return f"None of {promised:,} acknowledged messages is lost, but the run is incomplete."
     return "No acknowledged message is known to be lost, but the run proves nothing."
+
+
+def _never_handled_keys(records: Sequence[Record]) -> int:
+    """Count the keys that users' consumers have skipped, if that has failed the run."""
+    failed = (one for one in records if one.checker == CheckCode.PROGRAMS_GO_ON and one.valid is Validity.INVALID)
+    flows = (flow for record in failed for flow in parse_programs_result(record.details).flows)
+    return sum(len(flow.never_handled) + len(flow.skipped_at_start) for flow in flows)
 
 
 def _has_too_many_failed_sends(records: Sequence[Record]) -> bool:

@@ -302,6 +302,7 @@ def test_the_result_names_the_stop_and_the_order_of_events(tmp_path):
     (key,) = trial.figures.never_handled
     assert f"The crash of true-1 (crash-1) dropped {key}." in trial.explanation
     assert f"had committed {key}, and had not yet written to database." in trial.explanation
+    assert "acknowledged messages was never handled by a consumer" in trial.verdict_json.decode()
 
 
 def test_nobody_waits_for_the_last_buffer_of_a_consumer_that_has_lost_one(tmp_path, monkeypatch):

@@ -150,7 +150,8 @@ def _fault_line(fault: FaultRow, verdict: Verdict) -> _FaultLine:
     named_node = next(
         (node for node in fault.targets if phrase.endswith(tuple(f"{role} {node}" for role in ROLES_NAMED))), ""
     )
-    weight = (high, not proven, seconds, -begin)
+    may_have_ended_run = not verdict and fault.id == verdict.faults[-1]["id"]  # a trial ends at its first loss
+    weight = (high, not proven or may_have_ended_run, seconds, -begin)
     return _FaultLine(cells, _targets_text(fault, phrase), weight, affected, begin, named_node=visible(named_node))
 
 

@@ -219,6 +219,7 @@ def test_of_many_faults_the_costly_ones_are_shown() -> None:
     rows = [fault(number, lost=9 if number == 41 else 0) for number in range(60)]
     shown = render_screen(verdict(Validity.INVALID, *rows), summary(Validity.INVALID, "Lost."), Screen())
     assert "kill leader 41" in shown
+    assert "kill leader 59" in shown  # it may have ended the run
     assert "more faults: lab show" in shown
 
 
