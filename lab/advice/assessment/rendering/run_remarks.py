@@ -13,6 +13,15 @@ def remark_lines(assessment: Assessment) -> list[str]:
     return assessment_footnotes(assessment, _is_stated).lines(None)
 
 
+def machine_warnings(assessment: Assessment) -> list[str]:
+    """Return those of the lines that tell of a stalled or overloaded machine, which a brief screen needs, too."""
+
+    def is_omitted(candidate: Candidate, row: Row, warning: Remark) -> bool:
+        return warning.kind is not RemarkKind.MACHINE or _is_stated(candidate, row, warning)
+
+    return assessment_footnotes(assessment, is_omitted).lines(None)
+
+
 def _is_stated(candidate: Candidate, row: Row, remark: Remark) -> bool:
     """Tell whether the heading of a cluster, its notes or a row's details already say what a remark says."""
     match remark.kind:
