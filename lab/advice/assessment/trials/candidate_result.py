@@ -153,7 +153,7 @@ def _forecast_costs(
     for event in candidate.all_events:
         if event.name in (*COST_OF_DISK, *COST_OF_COPIES) and event.name not in tried:
             cost = expected_cost(event, before.claims, advised.claims)
-            if cost is not None and candidate.cell(event, advised).policy.is_applicable:
+            if cost is not None and candidate.cell(event, advised).is_applicable:
                 yield cost
 
 
