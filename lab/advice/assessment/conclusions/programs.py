@@ -69,14 +69,12 @@ class ProgramTable:
     @property
     def fails_gate_by_loss(self) -> bool:
         """Whether the user's programs have lost or skipped messages that --accept does not excuse."""
-        return self.common.gate != "valid" or any(
-            row.measured.lost and not row.policy.is_accepted for _, row in self.pairs
-        )
+        return self.common.gate != "valid" or any(row.lost and not row.is_accepted for _, row in self.pairs)
 
     @property
     def fails_gate_by_standstill(self) -> bool:
         """Whether a user's program never went on after an event that --accept does not excuse."""
-        return any(row.stuck and not row.policy.is_accepted for _, row in self.pairs)
+        return any(row.stuck and not row.is_accepted for _, row in self.pairs)
 
     @property
     def accepted_failures(self) -> set[str]:
