@@ -25,6 +25,7 @@ for = "3s"
 SMALL = {"topics": ["orders"], "replicas": 1, "proxies": 0}
 HABITS = {
     "swallows": (1, "during the outage of the database"),
+    "swallows-behind-a-pool": (1, "during the outage of the database"),
     "never-reconnects": (1, "during the outage of the database"),
     "retries": (0, "valid: all"),
     "crashes": (0, "and was started again"),
@@ -56,7 +57,12 @@ def test_the_default_trial_takes_the_database_away(database_port, tmp_path, brok
 
 
 @pytest.mark.parametrize(
-    "habit", ["never-reconnects", "crashes", pytest.param("dead-letters", marks=pytest.mark.thorough)]
+    "habit",
+    [
+        "swallows-behind-a-pool",
+        "crashes",
+        *(pytest.param(habit, marks=pytest.mark.thorough) for habit in ("never-reconnects", "dead-letters")),
+    ],
 )
 def test_a_plan_names_the_outage(database_port, tmp_path, habit):
     (tmp_path / "plan.toml").write_text(f'time_limit = "10s"\n{OUTAGE}')

@@ -82,6 +82,16 @@ async def api(broker):
     await (await asyncio.start_server(answer, "127.0.0.1", 8000)).serve_forever()
 
 
+async def tested(database):
+    """Return a connection that works, as a pool does: it waits for the database, and raises nothing."""
+    while True:
+        with contextlib.suppress(psycopg.OperationalError):
+            database = psycopg.connect(autocommit=True) if database.closed else database
+            database.execute("SELECT 1")
+            return database
+        await asyncio.sleep(0.2)
+
+
 async def worker(broker):
     (habit,) = HABIT
     database = psycopg.connect(autocommit=True)
@@ -89,6 +99,8 @@ async def worker(broker):
 
     async def handle(key):
         nonlocal database
+        if habit == "swallows-behind-a-pool":
+            database = await tested(database)
         while True:
             try:
                 if database.closed and habit != "never-reconnects":

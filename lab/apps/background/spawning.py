@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from checkers.text.passwords import command_secrets
 from lab.apps.background.background_process import BackgroundProcess
 from lab.apps.background.experiment import Experiment
 from lab.apps.background.node_logs import Node
@@ -115,10 +116,13 @@ class Spawner:
         pattern = acknowledged if isinstance(acknowledged, str) else ""
         compiled("acknowledged", pattern)
         command = command_of(words[0], words[1:], Path(service.cwd), service.env.get("PATH"))
+        self._recording.secrets |= command_secrets(words)
         self._recording.requested_ports |= ports_of_request(words)
         env = {**service.env, "no_proxy": "*", "NO_PROXY": "*"}  # no proxy of the user can be reached from there
-        argv = python_command(request_loop.__name__, pattern, *command)
-        return StartProgram(f"{service.name}-requests", argv, service.host, env, service.cwd)
+        name = f"{service.name}-requests"
+        singly = (self._process.folder.programs / name / request_loop.SINGLY).absolute()
+        argv = python_command(request_loop.__name__, str(singly), pattern, *command)
+        return StartProgram(name, argv, service.host, env, service.cwd)
 
     def _source(self, name: str, option: str, source: KeySource | None) -> str | Database | None:
         """Return a pattern as it is, and for a query the database of the program ``name``, which is about to start.

@@ -27,7 +27,6 @@ from lab.apps.program_faults.fault_names import (
     CONNECTED,
     CRASH,
     DATABASE_AWAY,
-    DATABASE_BACKLOG,
     FURTHER_FAILOVER,
     LATER_CRASHES,
     LOST_ANSWERS,
@@ -92,7 +91,7 @@ def default_faults(
 ) -> tuple[list[Step], Obstruction | None]:
     """Return the faults of `lab try` for a plan without any, and why they put no weak answer at risk, if so.
 
-    They are the failovers, the stops of so many ``consumers``, an outage of the database if the programs have one, an
+    They are the failovers, the stops of so many ``consumers``, an outage of the database for each if they have one, an
     outage that the producer must notice, with ``once`` a loss of answers, and the producer's crash.
     An ``obstruction`` leaves out that outage, and one by bounds all but the
     failovers. ``returns`` is the plan's key of that name. A second promotion is safe only if the first has kept the
@@ -121,7 +120,7 @@ def default_faults(
     else:
         obstruction = Obstruction.PROMOTION
     answers = [{"id": LOST_ANSWERS, "kind": "partition:one-way-in:producer", "for": duration(RETRIES_S + 1)}]
-    of_programs = [*_stops_of_consumers(consumers), _database_outage(target) * has_database]
+    of_programs = [*_stops_of_consumers(consumers), *_database_outages(consumers) * has_database]
     return _followed_by(steps, *of_programs, outage, answers * once, _producer_crash()), obstruction
 
 
@@ -167,14 +166,10 @@ def _stops_of_consumers(consumers: int) -> list[list[Step]]:
     ]
 
 
-def _database_outage(target: Target) -> list[Step]:
-    """A producer that needs the database sends nothing without it. So the consumers are frozen first, and have messages
-    left when it is gone."""
-    away = {"id": DATABASE_AWAY, "kind": "disconnect:database", "for": duration(RETRIES_S + 1)}
-    if target.no_consumers:
-        return [away]
-    pause = {"id": DATABASE_BACKLOG, "kind": "pause:consumers", "for": duration(BACKLOG_BEFORE_S + 1)}
-    return [pause, away | {"during": DATABASE_BACKLOG, "at": duration(BACKLOG_BEFORE_S)}]
+def _database_outages(consumers: int) -> list[list[Step]]:
+    """Return an outage for each consumer, which waits until its work is held; one if there is no consumer."""
+    away = {"kind": "disconnect:database", "for": duration(RETRIES_S + 1)}
+    return [[{"id": DATABASE_AWAY.format(number), **away}] for number in range(1, max(1, consumers) + 1)]
 
 
 def _producer_crash() -> list[Step]:

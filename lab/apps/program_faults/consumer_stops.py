@@ -4,19 +4,22 @@ A consumer that is held before the first write for a message has done nothing fo
 committed too early, however quick its work is.
 """
 
+import contextlib
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
 from checkers.programs.observations import ConsumerStop, HeldWrite, Moment
+from checkers.programs.outages import OUTAGE
 from lab.apps.program_faults.consumer_backlog import ConsumerBacklog
 from lab.apps.program_faults.consumer_work import Work, possible_work, work_of_rows
 from lab.apps.program_faults.held_consumer import HOLD_S, POLL_S, SETTLE_S, BypassError, HeldConsumer, MissedWorkError
 from lab.apps.programs.program import Program
 from lab.apps.programs.progress import Progress
+from lab.apps.programs.request_loop import SINGLY
 from nemesis.timing.write_orders import Release, Report, Sink, Watch
 
 WATCHED_KEYS: Final = 8
@@ -57,19 +60,38 @@ def hold_for_stop(progress: Progress, consumer: Program, action: str, patience_s
     """Prepare a consumer for the ``action`` of a kill, and return the observation of that, without the fault's id. Each
     further crash of a consumer comes at the next of its writes."""
     began_ns = time.monotonic_ns()
-    backlog = ConsumerBacklog(progress, consumer, patience_s)
-    try:
-        stop = _hold(
-            backlog, _earlier_stops(progress, consumer), earlier_crashes(progress, consumer), is_crash=action == "kill"
-        )
+    with _holding(progress, consumer, patience_s) as backlog:
+        stop = _hold(backlog, _earlier_stops(progress, consumer), earlier_crashes(progress, consumer), action)
         repeats = action == "kill" and consumer.is_consumer and backlog.has_uncommitted_key()
-    except BaseException:  # such as Ctrl-C, after which no stop follows
+    now_ns = time.monotonic_ns()
+    return replace(stop, t_ns=now_ns, took_ns=now_ns - began_ns, repeats=repeats)
+
+
+def hold_for_outage(progress: Progress, consumer: Program, patience_s: float) -> None:
+    """Hold a consumer before its last write for a message, if that can be done. The caller releases it once the
+    database is gone, so that this write fails. An earlier one may be a pool's test of its connection, after which the
+    pool would wait for the database, and the handler would see no error."""
+    with _holding(progress, consumer, patience_s) as backlog:
+        _hold(backlog, _earlier_stops(progress, consumer), earlier_crashes(progress, consumer), OUTAGE)
+
+
+@contextlib.contextmanager
+def _holding(progress: Progress, consumer: Program, patience_s: float) -> Iterator[ConsumerBacklog]:
+    """Yield the backlog of a consumer that the block holds. If it also answers requests, these come one at a time, or
+    they would fill its threads and connections faster than the lab lets their writes pass."""
+    backlog = ConsumerBacklog(progress, consumer, patience_s)
+    singly = consumer.requests.output_file.with_name(SINGLY) if consumer.requests else None
+    try:
+        if singly:
+            singly.touch()
+        yield backlog
+    except BaseException:  # such as Ctrl-C, after which no fault follows
         consumer.order_writes(Release())
         raise
     finally:
+        if singly:
+            singly.unlink(missing_ok=True)
         backlog.resume_others()
-    now_ns = time.monotonic_ns()
-    return replace(stop, t_ns=now_ns, took_ns=now_ns - began_ns, repeats=repeats)
 
 
 def confirm_repetition(progress: Progress, fault_id: str) -> None:
@@ -84,7 +106,7 @@ def confirm_repetition(progress: Progress, fault_id: str) -> None:
 
 
 def _hold(
-    backlog: ConsumerBacklog, earlier: Sequence[ConsumerStop], crashes: Sequence[ConsumerStop], *, is_crash: bool
+    backlog: ConsumerBacklog, earlier: Sequence[ConsumerStop], crashes: Sequence[ConsumerStop], action: str
 ) -> ConsumerStop:
     """Hold the consumer's work. A producer's writes may all belong to its sending, and then the next kind is tried."""
     consumer = backlog.program
@@ -100,9 +122,11 @@ def _hold(
         try:
             count = crashes[-1].write.count if crashes and crashes[-1].write else held.count_writes()
             numbers = writes_to_crash_at(count)
-            number = numbers[len(crashes) % len(numbers)] if is_crash else 1
+            number = numbers[len(crashes) % len(numbers)] if action == "kill" else 1
             uncommitted_s = 0.0
-            if not is_crash:
+            if action == OUTAGE:
+                _hold_last_write(held, count)
+            elif action != "kill":
                 _hold_in_backlog(held, backlog, count)
             elif number == 1:
                 uncommitted_s = _hold_first_write(held, backlog, count)
@@ -202,6 +226,14 @@ def _hold_later_write(held: HeldConsumer, backlog: ConsumerBacklog, number: int,
     held.pass_writes(number - 1)
     has_timer = number == count and backlog.is_uncommitted(backlog.newest_key())
     held.commits_within(HOLD_S if has_timer else SETTLE_S)
+
+
+def _hold_last_write(held: HeldConsumer, count: int) -> None:
+    """Hold the last write for a message that directly follows another, so that its connection has not been idle."""
+    held.hold_next_message()
+    held.commits_within(SETTLE_S)  # further messages arrive meanwhile
+    held.pass_message(count)
+    held.pass_writes(count - 1)
 
 
 def _hold_in_backlog(held: HeldConsumer, backlog: ConsumerBacklog, count: int) -> None:

@@ -16,9 +16,8 @@ ORDERLY_STOP: Final = "orderly-stop-{}"
 """The ids of two stops of a consumer, with its number."""
 LATER_CRASHES: Final = ("second-crash-", "third-crash-")
 """The number of a consumer follows in the ids of crashes that come only if it has further writes for a message."""
-DATABASE_BACKLOG: Final = "database-backlog"
-DATABASE_AWAY: Final = "database-away"
-"""The ids of an outage of the reached ports, and of the pause that lets messages wait for the consumers by then."""
+DATABASE_AWAY: Final = "database-away-{}"
+"""The id of an outage of the reached ports, with the number of the consumer that is held until it begins."""
 SENDS_FAIL: Final = "sends-fail"
 """The id of a fault that outlasts the retries which hide a quick failover."""
 LOST_ANSWERS: Final = "lost-answers"
@@ -32,7 +31,7 @@ FURTHER_FAILOVER: Final = (FOLLOWERS_AWAY, LONE_LEADER, LAST_PROMOTION)
 """The ids of a second failover, which loses what a leader has answered weakly."""
 ONLY: Final = "only-"
 """Precedes those ids if there is no other failover, so that the programs must go on."""
-AFTER_ALL_WENT_ON: Final = (DATABASE_BACKLOG, DATABASE_AWAY, SENDS_FAIL, FOLLOWERS_AWAY, LOST_ANSWERS, PRODUCER_CUT)
+AFTER_ALL_WENT_ON: Final = (SENDS_FAIL, FOLLOWERS_AWAY, LOST_ANSWERS, PRODUCER_CUT)
 """The ids of the faults before which every program must have gone on."""
 OF_PRODUCERS: Final = (SENDS_FAIL, *FURTHER_FAILOVER, LOST_ANSWERS, PRODUCER_CUT, PRODUCER_CRASH)
 """A producer that has done its work, and exits with 0, need not outlast these."""

@@ -43,9 +43,14 @@ class AimedFault(msgspec.Struct, frozen=True):
         return self.action.startswith("kill")
 
     @property
+    def disconnects(self) -> bool:
+        """Whether it takes the programs' database away."""
+        return self.plan.effects.has(Effect.DISCONNECTS_DATABASE)
+
+    @property
     def awaits_programs(self) -> bool:
-        """Whether it could hide that a program hangs, and so waits for its release."""
-        return (self.begins_series or self.kills_programs) and not self.leads_to_repair
+        """Whether it could hide that a program hangs, or must meet a consumer's work, and so waits for its release."""
+        return (self.begins_series or self.kills_programs or self.disconnects) and not self.leads_to_repair
 
 
 class Half(msgspec.Struct, frozen=True):

@@ -12,9 +12,16 @@ from msgspec.structs import replace
 from checkers.programs.faults import FaultTimes, fault_end_ns, last_end_ns
 from checkers.programs.handling import consumers_silent_since, unhandled_keys, was_killed
 from checkers.programs.observations import Awaited, FaultsEnd, FurtherFaults, LastCrash, Obstacle, WaitEnd
+from checkers.programs.outages import is_outage
 from checkers.programs.standstill import LATE_ANSWER_NS, producer_standstill
 from checkers.text.passwords import masked_text
-from lab.apps.program_faults.consumer_stops import confirm_repetition, earlier_crashes, has_untried_write, hold_for_stop
+from lab.apps.program_faults.consumer_stops import (
+    confirm_repetition,
+    earlier_crashes,
+    has_untried_write,
+    hold_for_outage,
+    hold_for_stop,
+)
 from lab.apps.program_faults.fault_names import (
     AFTER_ALL_WENT_ON,
     FOLLOWERS_AWAY,
@@ -35,6 +42,7 @@ from lab.plan.fault_tables import REACTIONS
 from lab.plan.plan import Plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule
 from lab.show import Show
+from nemesis.timing.write_orders import Release
 
 POLL_S: Final = 0.02
 
@@ -57,6 +65,7 @@ class FaultedPrograms:
     have_consumers_hung: bool = False  # and so have ended the faults early
     seemed_lost: Sequence[str] = ()  # keys for which the lab has waited in vain, which also ends the faults
     reused_missing: Sequence[str] = ()  # keys that were missing when the restarted producer began to print them again
+    _held: dict[str, Program] = field(default_factory=dict)  # by the id of the outage that is about to begin
 
     def play(self, plan: Plan) -> None:
         """Have the cluster's background process inject the plan's faults, until the producer exits or the faults and
@@ -87,6 +96,8 @@ class FaultedPrograms:
                 released = state.waiting if not has_stalled and self._prepare(aimed[state.waiting]) else ""
             if not released:
                 time.sleep(POLL_S)
+        for consumer in self._held.values():  # its outage has not begun
+            consumer.order_writes(Release())
         is_cut_short = has_stalled or bool(self.seemed_lost)
         end = FaultsEnd(t_ns=time.monotonic_ns(), seemed_lost=tuple(self.seemed_lost))
         is_early = self.producer.ended and not is_cut_short
@@ -120,22 +131,30 @@ class FaultedPrograms:
     def _prepare(self, fault: AimedFault) -> bool:
         """Do what must precede a fault, and return whether it may begin. It may not if a message seems lost already.
 
-        The stop of a consumer waits until its work is held, unless another fault keeps it from that work.
+        The stop of a consumer waits until its work is held, unless another fault keeps it from that work. So does an
+        outage of the database, for each consumer in turn.
         """
         fault_id = fault.plan.id
         victim = next((one for one in self.consumers if fault.kills_programs and fault.programs == (one.name,)), None)
+        if fault.disconnects and self.consumers:
+            victim = self.consumers[sum(map(is_outage, self.faults)) % len(self.consumers)]
         harmless = [
             one for one in self._open_faults() if one.spec.startswith("pause") and one.programs != fault.programs
         ]
         victim = victim if all(one in harmless and one.programs for one in self._open_faults()) else None
-        if self.faults and not self._open_faults() and (victim or fault_id in AFTER_ALL_WENT_ON):
+        if self.faults and not self._open_faults() and (victim or fault.disconnects or fault_id in AFTER_ALL_WENT_ON):
             progress = self._progress
             is_last = fault_id == PRODUCER_CUT
             self.seemed_lost = progress.await_stored(self.resume_s) or progress.await_dropped(self.handle_s)
             self.seemed_lost = self.seemed_lost or progress.await_handled(self.handle_s, with_pending=is_last)
         if self.seemed_lost or (self.producer.ended and fault_id in OPTIONAL_FAULTS):
             return False
-        if victim is not None:
+        if victim is not None and fault.disconnects:
+            if not self._open_faults():
+                self.show.line(f"holding the work of {victim.name} until the database is gone")
+                hold_for_outage(self._progress, victim, self.handle_s)
+                self._held[fault_id] = victim
+        elif victim is not None:
             self.show.line(f"holding the work of {victim.name}, and waiting for its commits")
             stop = hold_for_stop(self._progress, victim, fault.action, self.handle_s)
             self.cluster.note(replace(stop, fault=fault_id))
@@ -201,6 +220,8 @@ class FaultedPrograms:
             self.show.line(f"{phrase} is healed" if half.is_healing else f"{phrase}: {half.done}")
             if not half.is_healing:
                 confirm_repetition(self._progress, half.id)
+            if held := self._held.pop(half.id, None):
+                held.order_writes(Release())
         for text in filter(None, [*(half.doubt for half in state.halves), *state.failures]):
             self.cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=text))
         return state
@@ -244,7 +265,7 @@ class FaultedPrograms:
         """
         if not self.faults or self._open_faults():
             return False
-        awaits_each = fault.plan.id in AFTER_ALL_WENT_ON
+        awaits_each = fault.disconnects or fault.plan.id in AFTER_ALL_WENT_ON
         awaits_all = awaits_each or (fault.begins_series and not self._have_gone_on())
         killed = fault.programs if fault.kills_programs else ()
         if (awaits_all or self.producer.name in killed) and self._has_producer_stalled():

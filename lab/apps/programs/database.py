@@ -107,7 +107,7 @@ class Database:
             if gone:
                 self.problem = (
                     f"keys have disappeared from {self.program}'s database ({keys_text(gone)}): the application has "
-                    "lost them, or the query does not return all keys so far"
+                    "lost them, or the query does not return all keys so far and nothing else, as psql does with -At"
                 )
 
     def ask_briefly(self) -> None:

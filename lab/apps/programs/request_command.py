@@ -1,8 +1,10 @@
 """Checks the command of --request, which the lab repeats to make a service send. Pure."""
 
+import contextlib
 import re
 import shlex
 from collections.abc import Iterator, Sequence
+from itertools import islice
 from pathlib import PurePath
 from typing import Final
 
@@ -12,6 +14,7 @@ KEY: Final = "{key}"
 _CURL_LETTERS_WITH_VALUE: Final = "AbcCdDeEFHKmoPQrtTuUwxXyYz"
 _SHELLS: Final = ("sh", "bash", "dash", "zsh")
 _OPERATORS: Final = frozenset("|&;()")
+_CHECK_NOTHING: Final = frozenset(["cat", "echo", "head", "jq", "printf", "sleep", "tail", "tee", "true", ":"])
 _PORT: Final = re.compile(r":([0-9]{1,5})\b")
 
 
@@ -30,6 +33,11 @@ def refuse_unsound_request(words: Sequence[str], *, has_other_keys: bool) -> Non
             "this curl exits with 0 even if the service answers with an error, which would count as an "
             "acknowledgement: write curl -fsS"
         )
+    if not has_other_keys and _hides_failure(words):
+        raise PlanError(
+            "this script exits with 0 even if the service answers with an error, which would count as an "
+            "acknowledgement: write curl -fsS, and follow it only by &&"
+        )
 
 
 def ports_of_request(words: Sequence[str]) -> set[int]:
@@ -40,21 +48,43 @@ def ports_of_request(words: Sequence[str]) -> set[int]:
 def _calls_of_curl(words: Sequence[str]) -> Iterator[Sequence[str]]:
     """Yield the arguments of a curl whose exit code is that of the command. A script with further commands may
     check the answer itself."""
-    for at, word in enumerate(words):
-        name = PurePath(word).name
-        if name == "curl" and "://" not in word:
-            yield words[at + 1 :]
-            return
-        if name in _SHELLS and len(words) > at + 2 and re.fullmatch(r"-[a-z]*c", words[at + 1]):
+    if len(commands := _script_commands(words)) == 1:
+        yield from _calls_of_curl(commands[0][1])
+    elif not commands:
+        places = (at for at, word in enumerate(words) if PurePath(word).name == "curl" and "://" not in word)
+        yield from (words[at + 1 :] for at in islice(places, 1))
+
+
+def _script_commands(words: Sequence[str]) -> list[tuple[str, list[str]]]:
+    """Return the commands in the script of a shell, each with the operator before it; none for another program."""
+    for at, word in enumerate(words[:-2]):
+        if PurePath(word).name in _SHELLS and re.fullmatch(r"-[a-z]*c", words[at + 1]):
             script = shlex.shlex(words[at + 2], posix=True, punctuation_chars=True)
             script.whitespace_split = True
-            try:
-                inner = list(script)
-            except ValueError:  # the shell will say so
-                return
-            if not any(token and _OPERATORS.issuperset(token) for token in inner):
-                yield from _calls_of_curl(inner)
-            return
+            commands: list[tuple[str, list[str]]] = [("", [])]
+            with contextlib.suppress(ValueError):  # the shell will report the open quote
+                for token in script:
+                    if token and _OPERATORS.issuperset(token):
+                        commands.append((token, []))
+                    else:
+                        commands[-1][1].append(token)
+            return [command for command in commands if command[1]]
+    return []
+
+
+def _hides_failure(words: Sequence[str]) -> bool:
+    """Return whether a script begins with a curl, and neither passes on its failure nor checks its answer."""
+    commands = _script_commands(words) if "-c" in words else []  # with -ec, a failure ends the script
+    if len(commands) < 2 or (arguments := next(_calls_of_curl(commands[0][1]), None)) is None:
+        return False
+    later = commands[1:]
+    if any(name not in _CHECK_NOTHING or (name == "jq" and _has_option(rest)) for _, (name, *rest) in later):
+        return False
+    return not _fails_on_http_errors(arguments) or any(operator != "&&" for operator, _ in later)
+
+
+def _has_option(arguments: Sequence[str]) -> bool:
+    return any(word.startswith("-") for word in arguments)
 
 
 def _fails_on_http_errors(arguments: Sequence[str]) -> bool:

@@ -1,6 +1,7 @@
 """The program that repeats a user's request beside a service, and prints a line with the outcome of each.
 
-Its arguments are the pattern for the keys in a request's output, which may be empty, and the command.
+Its arguments are the path of its `SINGLY` file, the pattern for the keys in a request's output, which may be empty, and
+the command.
 """
 
 import asyncio
@@ -9,6 +10,7 @@ import re
 import secrets
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 from lab.apps.programs.program_output import decode_line, keys_in
@@ -21,12 +23,14 @@ WAITING_PER_INTERVAL: Final = 10
 """Each so many requests that a service has not reached yet add an interval, so that a slow one is not overrun."""
 RUNNING_MAX: Final = 200
 SHOWN_CHARS: Final = 500
+SINGLY: Final = "singly"
+"""While this file exists in the program's folder, each request waits for the one before."""
 FIRST_KEYS: Final = range(10**9, 2**31 - 10**7)
 """Keys have ten digits, and fit a column of 32 bits. Each run begins at a random one, so earlier rows do no harm."""
 
 
-async def repeat(command: Sequence[str], pattern: re.Pattern[str] | None) -> None:
-    """Start requests until the process is killed. None waits for another."""
+async def repeat(command: Sequence[str], pattern: re.Pattern[str] | None, singly: Path) -> None:
+    """Start requests until the process is killed. None waits for another, unless the file ``singly`` exists."""
     running: dict[int, asyncio.Task[None]] = {}
     last_ended = 0
 
@@ -46,6 +50,8 @@ async def repeat(command: Sequence[str], pattern: re.Pattern[str] | None) -> Non
         running[key] = asyncio.create_task(run(key))
         waiting = sum(other > last_ended for other in running)
         await asyncio.sleep(min(LONGEST_INTERVAL_S, INTERVAL_S * (1 + waiting // WAITING_PER_INTERVAL)))
+        while (newest := running.get(key)) and singly.exists():  # noqa: ASYNC240
+            await asyncio.wait([newest], timeout=INTERVAL_S)
 
 
 async def outcome_lines(command: Sequence[str], key: str, pattern: re.Pattern[str] | None) -> list[str]:
@@ -72,4 +78,4 @@ async def outcome_lines(command: Sequence[str], key: str, pattern: re.Pattern[st
 
 
 if __name__ == "__main__":
-    asyncio.run(repeat(sys.argv[2:], re.compile(sys.argv[1]) if sys.argv[1] else None))
+    asyncio.run(repeat(sys.argv[3:], re.compile(sys.argv[2]) if sys.argv[2] else None, Path(sys.argv[1])))

@@ -11,7 +11,7 @@ import pytest
 
 from lab.apps.programs import request_loop
 from lab.apps.programs.addresses import Addresses, Alias, parse_addresses
-from lab.apps.programs.dead_letters import DEAD_LETTER_NAME
+from lab.apps.programs.dead_letters import DEAD_LETTER_NAME, dead_keys
 from lab.apps.programs.missed_addresses import ACK, SYN, MissedAddresses, missed_address_texts
 from lab.apps.programs.request_command import refuse_unsound_request
 from lab.errors import PlanError
@@ -27,6 +27,9 @@ from lab.interpreter import python_command
         "curl -fd id={key} localhost",
         "sh -c 'curl -f localhost/{key}'",
         "sh -c 'curl -s localhost/{key} | grep -q ok'",
+        "sh -c 'curl -f localhost/{key} && echo sent'",
+        "sh -ec 'curl -f localhost/{key}; echo sent'",
+        "sh -c 'curl -s localhost/{key} | jq -e .id'",
         "wget -qO- localhost/{key}",
     ],
 )
@@ -52,6 +55,18 @@ def test_a_curl_that_ignores_http_errors_is_refused(command):
         refuse_unsound_request(shlex.split(command), has_other_keys=True)
 
 
+@pytest.mark.parametrize("script", ["-s {key} && echo sent", "-f {key} | jq .", "-f {key}; echo", "-f {key} || true"])
+def test_a_script_that_hides_the_failure_of_its_curl_is_refused(script):
+    refuse_unsound_request(["sh", "-c", f"curl {script}"], has_other_keys=True)
+    with pytest.raises(PlanError, match="follow it only by &&"):
+        refuse_unsound_request(["sh", "-c", f"curl {script}"], has_other_keys=False)
+
+
+def test_a_queue_that_also_has_the_handled_keys_holds_no_dead_letters():
+    assert dead_keys(present="cd", missing="de", handled="abc") == ("d",)
+    assert dead_keys(present="abcd", missing="de", handled="abc") == ()
+
+
 def test_a_request_needs_a_key():
     refuse_unsound_request(["./order"], has_other_keys=True)
     with pytest.raises(PlanError, match=r"has no \{key}"):
@@ -72,13 +87,23 @@ def test_only_exit_code_0_acknowledges(script, pattern, lines):
     assert asyncio.run(outcome) == lines
 
 
-def test_a_hanging_request_holds_up_no_other():
+def test_a_hanging_request_holds_up_no_other(tmp_path):
     odd_ones_hang = "case {key} in *[13579]) exec tail --pid=$PPID -f /dev/null;; esac"
-    command = python_command(request_loop.__name__, "", "sh", "-c", odd_ones_hang)
+    command = python_command(request_loop.__name__, str(tmp_path / "absent"), "", "sh", "-c", odd_ones_hang)
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as loop:
         keys = {int(loop.stdout.readline().split()[1]) for _ in range(3)}
         loop.kill()
     assert [key % 2 == 0 and key < 2**31 for key in keys] == [True] * 3
+
+
+def test_the_requests_to_a_held_service_come_one_at_a_time(tmp_path):
+    (singly := tmp_path / request_loop.SINGLY).touch()
+    fails_beside_another = "mkdir busy && sleep 0.25 && rmdir busy"
+    command = python_command(request_loop.__name__, str(singly), "", "sh", "-c", fails_beside_another)
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=tmp_path) as loop:
+        outcomes = [loop.stdout.readline().split()[0] for _ in range(2)]
+        loop.kill()
+    assert outcomes == ["acknowledged"] * 2
 
 
 def test_ports_and_aliases_are_read():

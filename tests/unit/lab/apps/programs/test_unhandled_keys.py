@@ -22,6 +22,7 @@ def program(name, keys, *, ended=False):
     return SimpleNamespace(
         name=name,
         handled=handled,
+        is_consumer=True,
         ended=ended,
         times=times,
         handled_ns=list(times.values()),

@@ -317,10 +317,10 @@ def test_a_consumer_of_rabbitmq_meets_the_limit_of_deliveries(settings, handled,
     assert chooses_topic_settings(scope.checked.plan) is bool(settings)
 
 
-def test_the_database_is_taken_away_only_if_it_is_reached_and_while_messages_wait():
-    def faults(**demands):
-        return {step["kind"]: step for step in planned(consumers=[["true"]], handled="(.+)", **demands)[0]["fault"]}
+def test_the_database_is_taken_away_only_if_it_is_reached_and_once_for_each_consumer():
+    def outages(**demands):
+        steps = planned(consumers=[["true"], ["true"]], handled="(.+)", **demands)[0]["fault"]
+        return [step["id"] for step in steps if step["kind"] == "disconnect:database"]
 
-    assert "disconnect:database" not in faults()
-    steps = faults(addresses=Addresses((5432,)))
-    assert steps["disconnect:database"]["during"] == steps["pause:consumers"]["id"]
+    assert outages() == []
+    assert outages(addresses=Addresses((5432,))) == ["database-away-1", "database-away-2"]
