@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.assessments import row_with
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
 from tests.model.commands import assessment_of, try_of
@@ -66,7 +67,7 @@ def test_wrong_statements_that_are_planted_in_a_right_assessment_are_noticed(tmp
     (row,) = assessment.rows
 
     def noticed(**changes):
-        planted = replace(assessment, candidates=(replace(candidate, rows=(replace(row, **changes),)),))
+        planted = replace(assessment, candidates=(replace(candidate, rows=(row_with(row, **changes),)),))
         return {kind for kind, _ in wrong_statements_of_assessment(order, planted, runs)}
 
     assert (noticed(), row.advice.remedy.settings, candidate.advised_rows[0].gate) == (set(), {"sync": "true"}, "valid")

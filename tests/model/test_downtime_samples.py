@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.assessments import row_with
 from tests.model.assessed_programs import SOUND, assessed_with
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
@@ -27,7 +28,7 @@ def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_p
     (row,) = assessment.rows
 
     def noticed(samples):
-        rows = (replace(row, sampled_down_s=(1.0,) * samples),)
+        rows = (row_with(row, sampled_down_s=(1.0,) * samples),)
         planted = replace(assessment, candidates=(replace(candidate, rows=rows),))
         return {kind for kind, _ in wrong_statements_of_assessment(order, planted, runs)}
 
