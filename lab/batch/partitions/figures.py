@@ -272,7 +272,9 @@ def _worst(outages: Iterable[Outage | None]) -> Outage | None:
 def _sends(outcome: Outcome) -> Outage | None:
     """Return the longest outage of a run's sends, whatever has caused it."""
     cut = _partition(outcome)
-    if cut is None or cut.course is None or cut.course.kind is CourseKind.NOT_MEASURED:
+    if cut is None or cut.course is None:
+        return None
+    if cut.course.kind is CourseKind.NOT_MEASURED and not (cut.rto and cut.rto.get("began_before")):
         return None
     outages = (_recorded_outage(rto, outcome, cut) for rto in outcome.downtimes)
     longest = max(filter(None, outages), key=_seconds, default=None)

@@ -6,6 +6,7 @@ from concurrent.futures import Future
 from dataclasses import replace
 from itertools import pairwise
 
+import msgspec
 import pytest
 from click.testing import CliRunner
 
@@ -345,6 +346,18 @@ def test_a_cell_shows_an_outage_after_the_healing(matrix_of):
     assert [(one.seconds, one.beginning) for one in cell.further] == [(5.1, "began after the healing")]
     assert (cell.text, cell.brief) == ("failed over after 7.0 s; down after the healing", "failover 8 s +")
     assert "Cuts that interrupt the service after the healing: cut." in answer(matrix)
+
+
+def test_a_cell_shows_an_outage_that_began_before_its_cut(matrix_of):
+    run = outcome(CourseKind.NOT_MEASURED)
+    hidden = {"state": "no data", "rto": [0.0, 31.0], "certain": None, "began_before": True}
+    cut = msgspec.structs.replace(run.faults[0], rto=hidden)
+    before = (recovery(-2, 31),)
+    (cell,) = matrix_of(
+        {"cut": replace(run, faults=(cut,), outages=before, outages_without_fault=before)}
+    ).figures.values()
+    assert cell.sends is not None
+    assert (cell.sends.seconds, cell.sends.beginning, cell.text) == (33, "began 2 s before the cut", "sends stopped")
 
 
 def ended_steady(run):
