@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from checkers.facts.availability.outages import MIN_OUTAGE_NS, fault_end
+from checkers.facts.availability.outages import MIN_OUTAGE_NS, NOTABLE_NS, fault_end
 from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.timeline import Timeline
 from checkers.facts.facts import Facts
@@ -33,11 +33,10 @@ def extent_of(facts: Facts, span: Span) -> Downtime | None:
     if (length_ns := cluster.idle.non_idle_ns(begin, end)) < MIN_OUTAGE_NS:
         return None
     of_groups = (one for timeline in availability.sends[1:] for one in availability.by_timeline[timeline])
-    down = {
-        one.timeline.group
-        for one in of_groups
-        if min(end, one.certain[1]) - max(begin, one.certain[0]) >= MIN_OUTAGE_NS
-    }
+    meanwhile = [one for one in of_groups if min(end, one.certain[1]) - max(begin, one.certain[0]) >= MIN_OUTAGE_NS]
+    # A group that was down only for a part of another group's outage has an outage of its own.
+    throughout = [one for one in meanwhile if max(one.certain[0] - begin, end - one.certain[1]) < NOTABLE_NS]
+    down = {one.timeline.group for one in meanwhile if not (throughout and one.began_during(span))}
     margin_ns = min(MIN_OUTAGE_NS, (end - begin) // 4)  # groups that fail together do not stop at the same instant
     others = (timeline for group, timeline in availability.by_group.items() if group not in down)
     silence = cluster.longest_gap(span)

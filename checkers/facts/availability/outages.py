@@ -49,6 +49,10 @@ class Outage:
             return False
         return self.certain[0] >= fault.heal_begin and self.possible[0] > fault.inject_end
 
+    def began_during(self, span: Span) -> bool:
+        """Tell whether its timeline still served well after the beginning of another outage's certain `span`."""
+        return self.possible[0] - span[0] >= NOTABLE_NS
+
     @property
     def interval(self) -> Interval:
         """The least and the most seconds that it lasted. The second is None if the service did not return."""
@@ -87,7 +91,7 @@ def find_outages(timeline: Timeline, faults: Sequence[RecordedFault], load: Span
     noticed = np.where(has_failed, counted.begin, counted.begin + MIN_OUTAGE_NS)
     is_lone = _is_lone_last_request(counted, faults)
     after = np.where(is_lone, np.minimum(counted.end[is_lone].max(initial=0), load[1]), after)
-    starts = _outage_starts(counted.begin[rows], after[rows], (has_failed & ~is_lone)[rows], injections)
+    starts = _outage_starts(counted.begin[rows], until[rows], after[rows], (has_failed & ~is_lone)[rows], injections)
     for first, stop in pairwise([*starts.tolist(), len(rows)]):
         own = rows[first:stop]
         yield Outage(
@@ -99,16 +103,18 @@ def find_outages(timeline: Timeline, faults: Sequence[RecordedFault], load: Span
         )
 
 
-def _outage_starts(begin: Int, next_success: Int, has_failed: Mask, injections: Int) -> Int:
+def _outage_starts(begin: Int, until: Int, next_success: Int, has_failed: Mask, injections: Int) -> Int:
     """Return which of the unserved requests, sorted by `begin`, start an outage: the first one after each success.
 
     A failure continues the outage of the failure before it if the service was back for less than `STABLE_SERVICE_NS`,
-    and no fault was injected since. So do the requests that only waited between the two.
+    and no fault was injected since a request last failed or waited (`until`). So do the requests that only waited
+    between the two.
     """
     failures = np.flatnonzero(has_failed)
     earlier, later = failures[:-1], failures[1:]
     back_at = next_success[earlier]
-    is_relapse = (begin[later] - back_at < STABLE_SERVICE_NS) & ~_contain_any(injections, back_at - 1, begin[later])
+    down_until = np.maximum.accumulate(until)[np.searchsorted(next_success, back_at, side="right") - 1]
+    is_relapse = (begin[later] - back_at < STABLE_SERVICE_NS) & ~_contain_any(injections, down_until - 1, begin[later])
     steps = np.zeros(len(begin) + 1, dtype=np.int64)
     steps[earlier[is_relapse] + 1] += 1
     steps[later[is_relapse] + 1] -= 1

@@ -10,10 +10,12 @@ from checkers.facts.availability.backlogs import Backlogs, redelivery_exemption
 from checkers.facts.availability.deliveries import reading_timeline, reads_show_outages, waiting_timelines
 from checkers.facts.availability.outages import MIN_OUTAGE_NS, STABLE_SERVICE_NS, Outage, fault_end, find_outages
 from checkers.facts.availability.sends import group_timeline, send_timelines
-from checkers.facts.availability.timeline import Direction, Timeline
+from checkers.facts.availability.timeline import Direction, Requests, Timeline
 from checkers.facts.facts import Facts
+from checkers.facts.faults.fault_groups import has_independent_groups
 from checkers.facts.faults.group_changes import removed_at
 from checkers.history.columns import NEVER
+from checkers.history.gaps import Span
 from checkers.results.excuses import Excuse
 
 
@@ -46,7 +48,8 @@ class Availability:
                 elif backlogs.began_as_backlog(outage):
                     self.by_timeline[timeline].append(self._while_needed(facts, replace(outage, fault=None)))
                 else:
-                    self.by_timeline[timeline].append(self._while_needed(facts, self._continued(facts, outage)))
+                    parts = self._of_separate_faults(facts, outage) or [self._continued(facts, outage)]
+                    self.by_timeline[timeline] += [self._while_needed(facts, part) for part in parts]
         timelines = filter(None, [*self.sends, *self.waits, self.reads])
         outages = (outage for timeline in timelines for outage in self.by_timeline[timeline])
         self.outages = sorted(outages, key=lambda outage: outage.certain[0])
@@ -68,6 +71,22 @@ class Availability:
         if exemption and exemption not in self.exemptions:
             self.exemptions.append(exemption)
         return exemption is not None
+
+    def _of_separate_faults(self, facts: Facts, outage: Outage) -> list[Outage]:
+        """Return the parts of an outage of the cluster's sends that joins those of independent groups, if these belong
+        to different faults; else []. With one group down from 6 to 10 s and another from 9 to 13 s, each has 4 s."""
+        if outage.timeline.requests is not Requests.SENDS or len(outage.groups) < 2 or -1 in outage.queues:
+            return []
+        if not has_independent_groups(facts.history.meta):
+            return []
+        of_groups = (one for group in sorted(outage.groups) for one in self.by_timeline[self._of_place[group]])
+        parts = [
+            replace(one, timeline=outage.timeline, certain=certain, possible=_overlap(one.possible, outage.possible))
+            for one in of_groups
+            if (certain := _overlap(one.certain, outage.certain))[0] <= certain[1]
+        ]
+        is_joined = any(one.fault is not parts[0].fault for one in parts)
+        return sorted(parts, key=lambda one: one.certain) if is_joined else []
 
     def _continued(self, facts: Facts, outage: Outage) -> Outage:
         """Return an outage of sends with the faults of its queues, if all of these were down already. Successes of
@@ -101,6 +120,10 @@ class Availability:
                 latest = min(latest, end + MIN_OUTAGE_NS)  # a shorter wait goes unseen
             earliest = max(earliest, begin - MIN_OUTAGE_NS)
         return replace(outage, possible=(earliest, latest))
+
+
+def _overlap(first: Span, second: Span) -> Span:
+    return max(first[0], second[0]), min(first[1], second[1])
 
 
 _AVAILABILITY_BY_FACTS: Final[WeakKeyDictionary[Facts, Availability]] = WeakKeyDictionary()

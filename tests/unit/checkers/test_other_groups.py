@@ -43,6 +43,42 @@ def test_an_outage_of_a_group_that_no_fault_hit_still_exceeds_the_bound():
     assert verdict.record("C14").valid is Validity.INVALID
 
 
+def outages_of_both(*steps):
+    """Return the verdict on steps such as (6, "kill", "a"). A group is also "down" and "up" apart from its fault."""
+    story = ClusterStory(groups=2, bounds={"rto_s": 5})
+    for seconds, step, name in steps:
+        story.until(seconds)
+        if step == "kill":
+            story.fault(name, "kill", targets=[f"broker-{name}-0"], lasts=0.001)
+        if step == "heal":
+            story.heal(name, "kill")
+        story.serving[f"broker-{name}"] = None if step in ("kill", "down") else f"broker-{name}-0"
+    return judge(story.until(26).finish().events, only=["C14"])
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected", "valid"),
+    [
+        ([(6, "kill", "b"), (9, "kill", "a"), (10, "heal", "b"), (13, "heal", "a")], {"a": 4, "b": 4}, Validity.VALID),
+        (
+            [(6, "kill", "b"), (9, "kill", "a"), (11, "heal", "a"), (20, "heal", "b")],
+            {"a": 2, "b": 14},
+            Validity.INVALID,
+        ),
+    ],
+)
+def test_the_overlapping_outages_of_two_faults_in_two_groups_stay_apart(steps, expected, valid):
+    verdict = outages_of_both(*steps)
+    assert (downtimes(verdict), verdict.record("C14").valid) == (expected, valid)
+    assert [outage["fault"] for outage in verdict.outages] == ["b", "a"]
+
+
+def test_the_outage_of_a_group_is_shown_within_a_longer_one_of_another():
+    verdict = outages_of_both((6, "kill", "a"), (10, "down", "b"), (14, "up", "b"), (20, "heal", "a"))
+    shown = [(round(one["rto"][1]), one["down"]["affected"], one["down"]["groups"]) for one in verdict.outages]
+    assert shown == [(14, "groups", ["broker-a"]), (4, "topic", [])]
+
+
 @pytest.mark.parametrize(
     ("target", "expected"), [("broker-a-1", "f"), ("namesrv-1", "f"), ("broker-b-1", UNATTRIBUTED)]
 )

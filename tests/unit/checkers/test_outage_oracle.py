@@ -130,7 +130,7 @@ def rule_outages(sends: list[Send], faults: list[Fault]) -> list[dict[str, float
             and not is_lone_last
             and failing is not None
             and failed[0].begin - failing["back"] < HOLD
-            and not any(failing["back"] <= fault.begin <= failed[0].begin for fault in faults)
+            and not any(failing["until"] <= fault.begin <= failed[0].begin for fault in faults)
         ):
             del found[found.index(failing) + 1 :]
             failing |= {"until": until, "back": after}
