@@ -30,6 +30,10 @@ UNDECIDED: Final[Mapping[str, tuple[str, Mapping[str, str]]]] = {
         "seen only if an id in one of the logs is a list of several: {some}; write lists as JSON arrays",
         {"no id is a list": "--ids exact"},
     ),
+    "elsewhere": (
+        "seen only in another topic than they were sent to: {some}",
+        {"the column of the topic belongs to the id": "--key COLUMN"},
+    ),
     "resent": (
         "logged as sent more often than seen, as {some}: sent again, or is {key} not the id of one message?",
         {"the same message, sent again": "--resends", "another column belongs to the id": "--key COLUMN"},

@@ -227,6 +227,7 @@ def _find_columns(logs: Sequence[Log], options: AuditOptions) -> list[LogColumns
             status=None if side else _status(log, keys, options.acknowledged, missing),
             topic=None if topic in partition else topic, broker=None if broker in partition else broker,
             group=log.first_column_of(GROUPS) if side else None,
+            scope=tuple(name for name in log.scope_columns() if name not in (topic, *partition)),
         )  # fmt: skip
 
     columns = [columns_of(0), columns_of(1)]
@@ -261,6 +262,7 @@ def _notes(comparison: LogComparison, sent: LogTable, seen: LogTable, options: A
         status = None if columns.status is None else columns.status.column
         roles = [
             ("time", columns.time),
+            ("within", " and ".join(columns.scope) if "scope" in table.varied else None),
             ("topic", columns.topic if "topic" in sent.varied | seen.varied else None),
             ("broker", columns.broker),
             ("partition", " and ".join(columns.partition)),
@@ -272,6 +274,13 @@ def _notes(comparison: LogComparison, sent: LogTable, seen: LogTable, options: A
         if table.time_format.sql is not None and table.without_time:
             yield f"{name}: {table.without_time} lines have no readable time: the order of the lines is used instead"
     yield from answer_text.render_coverage(comparison, sent, seen)
+    if comparison.lost and not options.drained:
+        yield (
+            f"this holds if {seen.log.name} has the lines of all consumers of the group, and no rotated file is "
+            "missing in the middle"
+        )
+    if comparison.unacknowledged:
+        yield f"{comparison.unacknowledged} messages of {sent.log.name} count as not acknowledged, and are not checked"
     if sent.columns.status is None and comparison.lost:
         yield f"{sent.log.name} has no known column of a status, so all lines count as acknowledged; see --acked"
     if sent.timed and seen.timed and sent.time_format.zoned != seen.time_format.zoned:

@@ -19,7 +19,9 @@ from checkers.log_comparison.similar_ids import SHORTENED, create_alike_table
 Ids = Literal["exact", "alike"]
 
 EXAMPLES: Final = 8
-FATES: Final = ("damaged", "resent", "alike", "listed", "strangers", "unclear", BEFORE_LOG, IN_FLIGHT, "nameless")
+FATES: Final = (
+    "damaged", "elsewhere", "resent", "alike", "listed", "strangers", "unclear", BEFORE_LOG, IN_FLIGHT, "nameless",
+)  # fmt: skip
 """The reasons why a message is undecided; `answer_text.UNDECIDED` explains each."""
 
 
@@ -54,6 +56,8 @@ class LogComparison:
     examples: Mapping[str, tuple[Any, ...]] = field(default_factory=dict)
     clocks_apart_us: int = 0
     """The longest time by which a message was seen before it was sent: so far the clocks differ at least."""
+    unacknowledged: int = 0
+    """How many messages have only sends whose status says that they were not acknowledged."""
     unplaced: int = 0
     """How many messages are in flight, and the producer's log does not name their partition."""
     disordered: int = 0
@@ -99,6 +103,7 @@ def compare(
     """
     sent_order = MessageOrder.of(sent, tolerance_us)
     seen_order = MessageOrder.of(seen, tolerance_us)
+    _create_elsewhere_table(database, has_topics="topic" in seen.varied)
     _create_matched_table(database, places, sent_order, seen_order)
     delays = "SELECT min(seen_t - sent_t), max(seen_t - sent_t) FROM matched"
     shortest, longest = _fetch_row(database, delays) if sent.timed and seen.timed else (None, None)
@@ -115,6 +120,7 @@ def compare(
             WHEN promised = 0 AND unclear > 0 AND seen = 0 THEN 'unclear'
             WHEN promised = 0 THEN 'open'
             WHEN short THEN 'damaged'
+            WHEN seen > 0 AND k IN (FROM elsewhere) THEN 'elsewhere'
             WHEN seen > 0 THEN 'resent'
             WHEN {"false" if ids == "exact" else "other IS NOT NULL"} THEN 'alike'
             WHEN {ids != "exact"} AND k IN (FROM listed) THEN 'listed'
@@ -125,7 +131,8 @@ def compare(
             ELSE 'lost' END AS fate
         FROM (SELECT *, contains(k, '+') AND regexp_full_match(k, '{SHORTENED}') AS short FROM matched
                 WHERE sent > 0 AND (
-                    seen = 0 OR promised = 0 OR short OR ((seen < promised OR uneven) AND NOT {resends}))
+                    seen = 0 OR promised = 0 OR short OR k IN (FROM elsewhere)
+                    OR ((seen < promised OR uneven) AND NOT {resends}))
             ) AS suspicious LEFT JOIN alike USING (k) LEFT JOIN coverage USING (k)"""
     )
     fates = dict(database.execute("SELECT fate, count(*) FROM judged GROUP BY fate").fetchall())
@@ -152,6 +159,7 @@ def compare(
             count(*) FILTER (fate = 'lost' AND NOT named AND NOT {drained}),
             count(*) FILTER (fate = 'lost' AND place = '{BEFORE_LOG}') FROM judged""",
     )
+    refused = "sent > 0 AND promised + unclear = 0"
     return LogComparison(
         sent=sent.rows, seen=seen.rows, acknowledged=acknowledged, lost=lost,
         repeated=sum(partition.repeated for partition in partitions),
@@ -160,7 +168,19 @@ def compare(
         examples=_examples(database, undecided, expected), clocks_apart_us=max(0, -(shortest or 0)),
         unplaced=unplaced, disordered=disordered, between_files=between_files, lost_unplaced=lost_unplaced,
         lost_before_log=lost_before_log,
+        unacknowledged=_fetch_row(database, f"SELECT count(*) FROM matched WHERE {refused}")[0],
     )  # fmt: skip
+
+
+def _create_elsewhere_table(database: duckdb.DuckDBPyConnection, *, has_topics: bool) -> None:
+    """Create the table `elsewhere` (k) of the ids that the consumer's log has in no topic to which they were sent,
+    although it has such a topic. An order's id may also be that of its invoice, which then hides the missing order."""
+    database.execute(
+        f"""CREATE TABLE elsewhere AS
+        SELECT k FROM sent WHERE {has_topics} AND k IS NOT NULL AND topic IN (SELECT topic FROM seen)
+        EXCEPT SELECT k FROM sent JOIN seen USING (k)
+            WHERE {has_topics} AND coalesce(sent.topic = seen.topic, true)"""
+    )
 
 
 def _create_matched_table(

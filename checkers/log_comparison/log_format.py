@@ -39,6 +39,8 @@ TIMES: Final = (
 PARTITIONS: Final = ("partition", "partition_id", "queue", "queue_id", "shard", "shard_id")
 BROKERS: Final = ("broker_name", "broker", "broker_addr", "broker_address", "store_host", "broker_id")
 TOPICS: Final = ("topic", "topic_name")
+_SCOPE: Final = re.compile(r"(?:.*(?:topic|cluster|vhost|virtualhost)|(?:nats|jet|redis)?stream)(?:name)?|clusterid")
+"""Matches the normalised names of further columns that tell partitions with one number apart."""
 GROUPS: Final = ("group", "consumer_group", "group_id", "group_name", "subscription")
 EVENTS: Final = ("event", "event_name", "event_type", "name", "type", "kind", "action", "op", "msg", "message")
 """Columns that may say what a line reports."""
@@ -88,6 +90,19 @@ class Log:
     def first_column_of(self, names: Iterable[str]) -> str | None:
         """Return the column for the first of `names` that the log has; None if it has none of them."""
         return next((column for name in names if (column := self.find_column(name)) is not None), None)
+
+    def scope_columns(self) -> list[str]:
+        """Return the columns, and the members of their objects, that name a cluster, a virtual host or a topic."""
+        members = [
+            f"{column}.{member}"
+            for column in self.names
+            for value in self.sample(column)
+            if isinstance(value, dict)
+            for member in value
+            if member.isidentifier()
+        ]
+        names = dict.fromkeys((*self.names, *members))
+        return sorted(name for name in names if _SCOPE.fullmatch(normalized(name.rpartition(".")[2])))
 
     def event_columns(self, keys: Sequence[str]) -> list[str]:
         """Return the columns other than `keys` that may name the event of a line, the most likely one first."""

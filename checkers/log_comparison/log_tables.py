@@ -47,6 +47,8 @@ class LogColumns:
     topic: str | None = None
     broker: str | None = None
     group: str | None = None
+    scope: tuple[str, ...] = ()
+    """The further columns that belong to the name of a partition, such as the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +63,7 @@ class LogTable:
     time_format: TimeFormat
     in_time_order: bool
     varied: frozenset[str]
-    """Those of the columns `topic`, `broker` and `part` that have several values."""
+    """Those of the columns `scope`, `topic`, `broker` and `part` that have several values."""
 
     @property
     def timed(self) -> bool:
@@ -133,7 +135,7 @@ def _load(
     database: duckdb.DuckDBPyConnection, table: str, log: Log, columns: LogColumns, order: DateOrder | None, alike: bool
 ) -> tuple[Log, LogColumns, TimeFormat]:
     """Fill a table, and return how the log was read."""
-    texts = ", ".join(f"{name} VARCHAR" for name in ("k", "topic", "broker", "grp", "part"))
+    texts = ", ".join(f"{name} VARCHAR" for name in ("k", "topic", "broker", "grp", "part", "scope"))
     database.execute(f"CREATE OR REPLACE TABLE {table} ({texts}, t BIGINT, ok BOOLEAN, file INTEGER)")
     time_format = TimeFormat(None, problem="does not exist")
     if columns.time is not None:
@@ -148,6 +150,8 @@ def _load(
         names = (columns.topic, columns.broker, columns.group)
         places = [f"nullif({_column_sql(log, name)}, '')" if name else "NULL" for name in names]
         places.append("||'/'||".join(f"nullif({_column_sql(log, name)}, '')" for name in columns.partition) or "NULL")
+        scope = ", ".join(f"nullif({_column_sql(log, name)}, '')" for name in columns.scope)
+        places.append(f"nullif(concat_ws('/', {scope}), '')" if scope else "NULL")
         time = (
             "NULL" if time_format.sql is None else time_format.sql.replace("{}", _column_sql(log, columns.time or ""))
         )
@@ -177,7 +181,7 @@ def _load(
 def _counted(
     database: duckdb.DuckDBPyConnection, table: str, log: Log, columns: LogColumns, time_format: TimeFormat
 ) -> LogTable:
-    roles = ("topic", "broker", "part")
+    roles = ("scope", "topic", "broker", "part")
     differ = ", ".join(f"min({role}) < max({role})" for role in roles)
     rows, with_key, with_time, *varied = _fetch_row(
         database, f"SELECT count(*), count(k), count(t), {differ} FROM {table}"

@@ -1,4 +1,4 @@
-"""Says which columns of the two logs make up a partition: its number, its topic and its broker."""
+"""Says which columns of the two logs make up a partition: its number, its topic, its broker and its cluster."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -7,7 +7,7 @@ from typing import Final
 from checkers.log_comparison.log_tables import LogTable
 from checkers.log_comparison.other_lines import normalized
 
-ROLES: Final = ("topic", "broker", "part")
+ROLES: Final = ("scope", "topic", "broker", "part")
 """The columns of a loaded log that may belong to the name of a partition."""
 
 
@@ -33,7 +33,7 @@ def partitioning(sent: LogTable, seen: LogTable, *, chosen: bool) -> Partitionin
     used = {"part"} | sent.varied | seen.varied
     has_broker_names = any(normalized(log.columns.broker or "") == "brokername" for log in logs)
     per_broker = any(map(_has_queue_numbers, logs)) or (has_broker_names and not chosen)
-    ordering = used - ({"topic"} if chosen else set()) - (set() if per_broker else {"broker"})
+    ordering = used - ({"scope", "topic"} if chosen else set()) - (set() if per_broker else {"broker"})
     is_divided = not chosen and bool((seen.varied & ordering) - _roles(sent))
     needed = (used & _roles(sent)) | ({"broker"} if has_queue_ids(sent) and not chosen else set())
     known = [f"{role} IS NOT NULL" for role in ROLES if role in needed]
@@ -51,7 +51,7 @@ def has_queue_ids(log: LogTable) -> bool:
 
 
 def _roles(log: LogTable) -> set[str]:
-    columns = (log.columns.topic, log.columns.broker, log.columns.partition)
+    columns = (log.columns.scope, log.columns.topic, log.columns.broker, log.columns.partition)
     return {role for role, column in zip(ROLES, columns, strict=True) if column}
 
 

@@ -214,3 +214,23 @@ def test_a_send_that_timed_out_does_not_show_how_far_the_consumer_read(tmp_path)
     """3 may have been stored before 2, and logged only when its time was up."""
     sent = table("id,partition,status", "1,0,ok 2,0,ok 3,0,timeout")
     assert short(judged(tmp_path, sent, table("id", "1 3")))[:3] == ("unknown", 0, {"in-flight": 1})
+
+
+@pytest.mark.parametrize("column", ["kafka_topic", "stream", "vhost", "clusterName"])
+@pytest.mark.parametrize(("place", "verdict"), [("b", "unknown"), ("a", "invalid")])
+def test_partitions_with_one_number_are_told_apart_by_their_cluster_or_stream(tmp_path, column, place, verdict):
+    head = f"id,{column},partition"
+    result = judged(tmp_path, table(head, f"1,a,0 2,{place},0 3,a,0"), table(head, "1,a,0 3,a,0"))
+    assert result.validity.word == verdict
+    assert ("all consumers of the group" in result.text()) == (verdict == "invalid")
+
+
+@pytest.mark.parametrize(("topic", "verdict"), [("invoices", "unknown"), ("orders", "valid")])
+def test_the_same_id_in_another_topic_does_not_stand_for_a_message(tmp_path, topic, verdict):
+    sent = table("id,topic", "1,orders 2,orders")
+    assert judged(tmp_path, sent, table("id,topic", f"1,orders 1,invoices 2,{topic}")).validity.word == verdict
+
+
+def test_the_messages_that_are_not_checked_are_counted(tmp_path):
+    result = judged(tmp_path, table("id,status", "1,OK 2,SEND_OK"), table("id", "1"), acknowledged="status=OK")
+    assert any(note.startswith("1 messages") and "not checked" in note for note in result.notes)
