@@ -35,7 +35,7 @@ class Effect(Enum):
     UNCOVERED = Weight.MINOR, "", ""  # the server acts on it, and neither a run nor a forecast does
     UNFORECAST = Weight.MINOR, "only a run shows its effect", "measure it with `lab assess`"
     DECIDING = Weight.DECIDING, "", ""
-    UNKNOWN = Weight.DECIDING, "the server may refuse it, or act on it", "correct or remove it"
+    UNKNOWN = Weight.DECIDING, "it may be refused, or take effect", "correct or remove it"
 
 
 class Unjudged(NamedTuple):

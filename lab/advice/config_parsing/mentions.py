@@ -30,6 +30,7 @@ class Mention(NamedTuple):
     deciding: str = ANYTHING  # found if it creates a topic or gives a deciding value
     cues: tuple[str, ...] = ()  # plain texts, one of which each match has; they spare the search for a slow pattern
     next_step: str = ""  # if a dump does not show what it does
+    is_for_unread_data: bool = False  # it counts only in a file of data that no reader has taken
 
 
 def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
@@ -90,6 +91,19 @@ def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
         "this resource is not read; check its kind, and that its cluster is among the files",
         requires=rf"\A(?![\s\S]*{kind}(?:{unrelated})\b)",
         deciding=rf"\A(?![\s\S]*{kind}(?:{minor})\b)",
+    )
+
+
+def weak_setting(keys: str, values: str, *, beside: str) -> Mention:
+    """Return the mention of a key with a value that may lose messages, in JSON, YAML, TOML or properties of a form that
+    the lab does not read. ``beside`` is found in the same document, and tells it from those of other products."""
+    return Mention(
+        rf"""(?:^[ \t-]*|[{{,] *)["']?(?:{keys})["']?[ \t]*[:=][ \t]*["']?(?:{values})(?![\w.])""",
+        Extent.RESOURCE,
+        "a setting that may lose messages is in a form that the lab does not read",
+        requires=beside,
+        next_step="describe this topic or client in a form that docs/audit.md lists, in place of this file",
+        is_for_unread_data=True,
     )
 
 

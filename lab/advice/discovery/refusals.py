@@ -1,6 +1,7 @@
 """Says why a source gives no cluster: its files cannot be loaded, run an unknown broker, or are not recognized."""
 
 import fnmatch
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Final
@@ -10,14 +11,15 @@ from lab.advice.advisors import readers
 from lab.advice.discovery.choice import NoSingleCluster, dump_lines
 from lab.advice.discovery.found import FoundCluster, Survey
 from lab.advice.discovery.layout import is_development
-from lab.advice.discovery.listing import Listing, is_stream
+from lab.advice.discovery.listing import Listing, is_compose, is_stream
 from lab.advice.discovery.omissions.unknown_brokers import UnknownBroker
-from lab.advice.discovery.unread import named_systems, shell_argument
+from lab.advice.discovery.unread import is_manifest, named_systems, shell_argument
 from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.plan.mistakes import Mistake, Source, refusal
 
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
 
+_IMAGE: Final = re.compile(r"""(?m)^[^#\n]*?\b(?:image|build)["']? *:""")
 _VALUES: Final = "*values*.y*ml"
 _RENDERED: Final = {
     "Chart.yaml": ("its Helm chart", "helm template CHART"),
@@ -67,6 +69,21 @@ def unrendered_omissions(listing: Listing) -> Iterator[Omission]:
             f"{command} | lab audit -",
             digest_of(file.text),
         )
+
+
+def unknown_image_omissions(listing: Listing) -> Iterator[Omission]:
+    """Yield an omission for each compose file or manifest with containers, in a source that shows no known broker. A
+    company's own image may run one."""
+    for file in listing.files:
+        if (is_compose(file) or is_manifest(file)) and (image := _IMAGE.search(file.text)):
+            yield Omission(
+                Omitted.FILE,
+                file.place(file.text.count("\n", 0, image.start()) + 1),
+                "no image or command here is that of a broker that the lab knows",
+                Weight.DECIDING,
+                "audit a dump of the running cluster (docs/audit.md); `lab assess` starts a compose file's containers",
+                digest=digest_of(file.text),
+            )
 
 
 def lines_about_unrecognized(source: Path, system: str | None, program: str) -> Iterator[str]:

@@ -20,6 +20,7 @@ from lab.advice.discovery.refusals import (
     lines_about_unrecognized,
     refuse_unknown_brokers,
     refuse_unloaded,
+    unknown_image_omissions,
     unrendered_omissions,
 )
 from lab.advice.discovery.unread import shell_argument
@@ -102,9 +103,10 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
     except NoSingleCluster as refusal:
         raise NothingToJudge(refusal, [one.omission(Weight.DECIDING) for one in omissions.unknown_brokers]) from None
     has_nothing = not (described or client_only or any(map(is_compose, listing.files)))
-    if has_nothing and (unrendered := [*unrendered_omissions(listing)]):
+    unread = [*unrendered_omissions(listing)] if has_nothing else []
+    if not (described or client_only) and (unread := unread or [*unknown_image_omissions(listing)]):
         lines = lines_about_unrecognized(source, wanted.system, "lab audit")
-        raise NothingToJudge(NoSingleCluster("\n  ".join(map(printable, lines))), unrendered)
+        raise NothingToJudge(NoSingleCluster("\n  ".join(map(printable, lines))), unread)
     wider_survey = replace(survey, clusters=[*survey.clusters, *client_only])
     client_only_omissions = SourceOmissions(listing, wider_survey, wanted.system)
     clusters = []

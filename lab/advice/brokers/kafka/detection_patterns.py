@@ -16,6 +16,7 @@ from lab.advice.config_parsing.mentions import (
     removal,
     resources,
     start_options,
+    weak_setting,
 )
 
 _CLIENT_KEYS: Final = (
@@ -61,6 +62,16 @@ _MENTIONS: Final = (
     ),
     *client_settings(
         r"kafka|producer|consumer|mp\.messaging", _CLIENT_KEYS, ("acks", "retries", "idempotence", "commit", "reset")
+    ),
+    weak_setting(
+        r"(?:(?:request[._-]?)?required[._-]?)?acks",
+        r"[01]|none|leader|no_?response|wait_?for_?local",
+        beside=r"kafka|bootstrap|broker|producer",
+    ),
+    weak_setting(
+        r"replication(?:[._-]?factor)?|min[._-]?in_?sync[._-]?replicas",
+        "1",
+        beside=r"bootstrap[._-]?servers|partitions",
     ),
 )
 
@@ -133,7 +144,7 @@ SIGNS: Final = DetectionPatterns(
         "rpk ",
         "auto_commit",
         "offset_reset",
-        '"partitions"',
+        "partitions",
         "--topic",
         "server.properties",
         "insync",

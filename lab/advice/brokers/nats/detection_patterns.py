@@ -13,6 +13,7 @@ from lab.advice.config_parsing.mentions import (
     removal,
     resources,
     start_options,
+    weak_setting,
 )
 from lab.advice.config_parsing.saved_files import Saved
 
@@ -32,6 +33,9 @@ _MENTIONS: Final = (
     *client_settings(
         "nats|jetstream", r"ack[._-]?(?:policy|wait)|max[._-]?deliver|deliver[._-]?policy", ("ack", "deliver")
     ),
+    weak_setting("storage", "memory", beside=r"\bsubjects\b"),
+    weak_setting("(?:num_?)?replicas", "1", beside=r"\bsubjects\b"),
+    weak_setting("ack_?policy", "none", beside=r"durable|subject"),
 )
 
 _IN_STREAM: Final = r"\bStreamConfig\{(?:[^{}]|\{[^{}]{0,600}\}){0,600}?\b"
@@ -52,7 +56,7 @@ SIGNS: Final = DetectionPatterns(
     identity=r"\bcluster\s*[:=]?\s*\{[^{}]{0,500}?\bname\s*[:= ]\s*\"?([\w.-]+)",
     mentions=_MENTIONS,
     clients=r"(?<![a-z])j?nats(?![a-z])|jetstream",
-    hints=("sync_interval", "store_dir"),
+    hints=("sync_interval", "store_dir", "subjects", "ack_policy"),
     archive=r"nats(?:-server-v|:)(2\.\d+(?:\.\d+)?)",
     copies=r"topic\.num_replicas",
     stopped_by=(Saved.WITH_MARK, Saved.AS_UTF_16),

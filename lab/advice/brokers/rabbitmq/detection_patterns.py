@@ -17,6 +17,7 @@ from lab.advice.config_parsing.mentions import (
     removal,
     resources,
     start_options,
+    weak_setting,
 )
 from lab.advice.config_parsing.saved_files import Saved
 
@@ -63,6 +64,8 @@ _MENTIONS: Final = (
     ),
     *client_settings("rabbit(?:mq)?", _CLIENT_KEYS, ("confirm", "ack", "delivery")),
     Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
+    weak_setting(r"(?:auto|no)[._-]?ack", "true", beside="rabbit|amqp"),
+    weak_setting(r"durable|publisher[._-]?confirms?", "false", beside="rabbit|amqp"),
 )
 
 _QUORUM_QUEUE: Final = r"queue[-_]type\W{1,40}quorum\b|\bQueueTypeQuorum\b|\.quorum\(\)"
@@ -86,7 +89,7 @@ SIGNS: Final = DetectionPatterns(
     options=r"server_(?:additional_erl|start)_args.*-(?:rabbit|kernel|ra) |rabbitmqctl.* (?:set_policy|join_cluster)",
     mentions=_MENTIONS,
     clients=r"rabbit|amqp|aiormq|^(?:bunny|sneakers|kicks|hutch|march_hare|rascal|lapin|easynetq)$",
-    hints=("/api/queues/", "/api/policies/"),
+    hints=("/api/queues/", "/api/policies/", "amqp"),
     client_keys=_CLIENT_KEYS,
     judged_commands=scripted_definitions,
     archive=r"rabbitmq(?:[-_]server[-_](?:generic-unix-)?|:)([34]\.\d+(?:\.\d+)?)",

@@ -113,7 +113,11 @@ def definitions_of(reading: Reading, files: Sequence[TextFile]) -> Definitions:
     for parameter, file in objects.get("parameters", ()):
         if parameter.get("component") != "operator_policy":
             entry = Entry("", json.dumps(parameter, sort_keys=True), file, min(parameter.lines.values(), default=1))
-            reading.drop("shovels, federation and other parameters", entry, OTHER_HOSTS)
+            if any(link.get("ack-mode") in ("no-ack", "on-publish") for link in objects_in(parameter.get("value"))):
+                why = "a shovel or a federation link without on-confirm loses messages when its connection breaks"
+                reading.drop("ack-mode", entry, why, Effect.DECIDING)
+            else:
+                reading.drop("shovels, federation and other parameters", entry, OTHER_HOSTS)
     return Definitions(objects, version)
 
 

@@ -5,6 +5,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from lab.advice.advisors import readers
 from lab.advice.config_parsing.mentions import Extent
@@ -16,11 +17,13 @@ from lab.advice.discovery.listing import YAML, Listing
 from lab.advice.discovery.omissions.forms import dump_step, files_digest
 from lab.advice.discovery.omissions.inputs import ScriptInputs
 from lab.advice.discovery.omissions.passages import Passage, find_passages
-from lab.advice.discovery.unread import shell_argument
+from lab.advice.discovery.unread import is_manifest, shell_argument
 from lab.advice.discovery.unread_forms import TERRAFORM
 from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.formats import spring
 from lab.plan.settings.formats.text_files import TextFile
+
+_DATA: Final = (*YAML, ".json", ".toml", ".properties", ".ini", ".conf", ".cfg")
 
 
 def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:
@@ -61,7 +64,13 @@ def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterato
         if not any(word in text for word in (*signs.words, *signs.hints)):
             continue
         is_workload = file.name in unwrapped or file.name.endswith(YAML)
-        mentions = [mention for mention in signs.mentions if not (is_workload and mention.extent is Extent.START)]
+        is_unread_data = file.name.endswith(_DATA) and not (is_spring or file.name in unwrapped or is_manifest(file))
+        mentions = [
+            mention
+            for mention in signs.mentions
+            if not (is_workload and mention.extent is Extent.START)
+            and (is_unread_data or not mention.is_for_unread_data)
+        ]
         for passage in find_passages(file, mentions, sorted(judged_lines.get(file.name, ()))):
             if not (is_spring and passage.text.startswith("spring.")):  # Spring's reader names what it leaves out
                 yield file, passage
@@ -115,7 +124,7 @@ def _passage_omission(system: str, file: TextFile, passage: Passage, *, is_dumpe
     """
     weight = Weight.DECIDING if passage.is_deciding else Weight.MINOR
     if passage.mention.extent is Extent.VALUE:
-        step = "put the clients' settings into a file of their own, such as application.yml"
+        step = "put the clients' settings into a file of their own, with Spring Boot's or the client's own keys"
         command = ""
     else:
         step, command = dump_step(system)

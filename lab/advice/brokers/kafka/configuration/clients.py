@@ -9,6 +9,7 @@ from typing import Final
 
 from lab.advice.brokers.kafka.configuration.kinds import SERVER_KEYS, TOPIC_KEYS, properties_of
 from lab.advice.brokers.kafka.configuration.spring import Side, spring_clients
+from lab.advice.brokers.kafka.configuration.streams import name_weak_streams_settings
 from lab.advice.brokers.kafka.libraries import KAFKA_CLIENTS, LIBRDKAFKA
 from lab.advice.brokers.kafka.vendor_keys import NUMBERS, OF_JAVA_CLIENTS, OF_LIBRDKAFKA
 from lab.advice.config_parsing.file_reading import Part, Reading
@@ -74,6 +75,10 @@ def read_clients(reading: Reading, properties: Sequence[TextFile], spring: Seque
     parts = [properties_of(reading, file, is_of_client=True) for file in properties]
     for part in parts:
         _name_foreign_start(reading, part)
+        if "application.id" in part.entries:  # acks without a prefix is judged as that of a producer
+            of_streams = {name: entry for name, entry in part.entries.items() if name != "acks"}
+            for name in name_weak_streams_settings(reading, of_streams):
+                del part.entries[name]
     libraries = {part.file: _library_of(part) for part in parts}
     plain = [_with_java_names(reading, part) for part in parts if part.entries]
     sides = [*spring_clients(reading, spring, {side for part in plain for side in _sides(part)})]

@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from lab.advice.brokers.kafka.configuration.cloud_stream import BINDER, REQUIRED_ACKS, binding_settings, binding_values
 from lab.advice.brokers.kafka.configuration.kinds import plain_value
+from lab.advice.brokers.kafka.configuration.streams import name_weak_streams_settings
 from lab.advice.brokers.kafka.detection_patterns import SIGNS
 from lab.advice.brokers.kafka.libraries import CLOUD_STREAM, KAFKA_CLIENTS, SPRING_KAFKA
 from lab.advice.config_parsing.client_values import ClientValue
@@ -26,6 +27,7 @@ from lab.plan.settings.formats.text_files import TextFile
 from lab.systems.kafka.client_keys import OWN_KEYS
 
 PREFIX: Final = "spring.kafka."
+_STREAMS: Final = f"{PREFIX}streams."
 AUTO_COMMIT: Final = "enable.auto.commit"
 SIDES: Final = ("producer", "consumer")
 JAVA_NAMES: Final = {
@@ -164,6 +166,12 @@ def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
         what = "the Kafka Streams, transactions and environments of Spring Cloud Stream's binders are not read"
         step = "give their settings as Java properties"
         reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
+    of_streams = {
+        key.removeprefix(_STREAMS).removeprefix("properties."): entry._replace(value=filled_value(entry, entries))
+        for key, entry in entries.items()
+        if key.startswith(_STREAMS)
+    }
+    name_weak_streams_settings(reading, of_streams)
     for key, entry in entries.items():
         name = re.sub(r"^spring\.kafka\.((producer|consumer)\.)?", "", key)
         if name == key or name in JAVA_NAMES or name.startswith(("properties.", "ssl.", "security.")):

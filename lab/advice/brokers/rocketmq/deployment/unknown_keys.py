@@ -13,7 +13,7 @@ RELEVANT_KEYS: Final[tuple[str, ...]] = (
     "allAckInSyncStateSet", "brokerClusterName", "brokerIP1", "brokerIP2", "brokerId", "brokerName", "brokerRole",
     "controllerAddr", "dLegerGroup", "dLegerPeers", "dLegerSelfId", "enableAutoInSyncReplicas", "enableControllerMode",
     "enableDLegerCommitLog", "enableSlaveActingMaster", "fetchControllerAddrByDnsLookup",
-    "fetchNameSrvAddrByDnsLookup", "flushDiskType",
+    "fetchNameSrvAddrByDnsLookup", "flushDiskType", "haMasterAddress",
     "haListenPort", "inSyncReplicas", "listenPort", "minInSyncReplicas", "namesrvAddr", "slaveReadEnable",
     "storePathCommitLog", "storePathDLedgerCommitLog", "storePathRootDir", "transientStorePoolEnable",
 )  # fmt: skip

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from lab.advice.brokers.rocketmq.deployment.cluster import Broker, DeployedCluster, loopback, stored_place
+from lab.advice.brokers.rocketmq.deployment.cluster import SLAVE, Broker, DeployedCluster, loopback, stored_place
 from lab.advice.brokers.rocketmq.rules.promises import copies_before_send_ok
 from lab.advice.findings.finding import Severity
 from lab.advice.findings.forecast import WITH_DISK, Service
@@ -93,6 +93,34 @@ def announces_container(cluster: DeployedCluster) -> Iterator[Match]:
                     service=service,
                     service_without_fault=service,
                 )
+
+
+@Rule[DeployedCluster](
+    id="copies-other-group",
+    finds="a slave whose `haMasterAddress` is that of another group's master",
+    severity=Severity.LOSS,
+    cost="it has no copy of its own group's messages, so {amount}",
+    change="remove haMasterAddress, so that the name servers tell the master",
+    source="RocketMQ, BrokerController.java: haMasterAddress",
+    harmed_by=WITH_DISK,
+)
+def copies_other_group(cluster: DeployedCluster) -> Iterator[Match]:
+    masters = [broker for broker in cluster.broker if broker.master] if cluster.tells_addresses else []
+    for slave in (broker for broker in cluster.broker if broker.role == SLAVE):
+        address = slave.settings.get("haMasterAddress")
+        sources = [master for master in masters if address and address in _addresses_for_slaves(master)]
+        if sources and all(master.group != slave.group for master in sources):
+            yield Match(
+                f"{slave.name} copies from {sources[0].name}, the master of another group",
+                slave.place("haMasterAddress"),
+                amount="they are lost with the disk of its master",
+                subject=slave.name,
+            )
+
+
+def _addresses_for_slaves(master: Broker) -> set[str]:
+    hosts = filter(None, map(master.settings.get, (_FOR_CLIENTS, _FOR_SLAVES)))
+    return {f"{host}:{_port_of(master, _FOR_SLAVES)}" for host in hosts}
 
 
 def _copies_from_elsewhere(slave: Broker, master: Broker) -> bool:

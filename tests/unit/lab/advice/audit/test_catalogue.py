@@ -78,6 +78,7 @@ OF_PAIR = {
     "announces-nothing": "m.brokerIP1=",
     "announces-loopback": "m.brokerIP1=localhost",
     "announces-no-address": "m.brokerIP1=a b",
+    "copies-other-group": "s.brokerName=y | s.haMasterAddress=10.0.0.1:10912",
     "appointed-without-copy": f"{APPOINTED}a:1;b:1;c:1",
     "one-copy-in-sync": f"{APPOINTED}a:1;b:1;c:1 | *.allAckInSyncStateSet=true | -m.inSyncReplicas",
     "no-controller": APPOINTED,

@@ -189,3 +189,51 @@ def test_the_audit_says_that_it_assumes_eligible_leader_replicas():
 
     assert "Eligible leader replicas" in assumed()
     assert "Eligible leader replicas" not in assumed("--set", "eligible.leader.replicas.version=1")
+
+
+SERVERS = "bootstrap.servers=log-1:9092\n"
+SPRING_STREAMS = "spring:\n  kafka:\n    bootstrap-servers: log-1:9092\n    streams:\n      "
+SHOVEL = '{"queues": [], "parameters": [{"component": "shovel", "name": "s", "value": {"ack-mode": "VALUE"}}]}'
+
+
+@pytest.mark.parametrize(
+    ("system", "name", "text", "weak", "sound"),
+    [
+        ("kafka", "streams.properties", f"{SERVERS}application.id=a\nproducer.acks=VALUE", "1", "all"),
+        ("kafka", "streams.properties", f"{SERVERS}application.id=a\nreplication.factor=VALUE", "1", "3"),
+        ("kafka", "application.yml", f"{SPRING_STREAMS}replication-factor: VALUE", "1", "3"),
+        ("kafka", "appsettings.json", '{"Kafka": {"BootstrapServers": "log-1", "Acks": "VALUE"}}', "None", "All"),
+        ("kafka", "config.toml", "[kafka]\nrequired_acks = VALUE", "0", "-1"),
+        ("kafka", "topics.yaml", "topics:\n  pay:\n    partitions: 3\n    replication: VALUE", "1", "3"),
+        ("nats", "pay.yaml", "name: PAY\nsubjects: [pay]\nstorage: VALUE", "memory", "file"),
+        ("rabbitmq", "worker.toml", "[amqp]\nauto_ack = VALUE", "true", "false"),
+        ("rabbitmq", "shovels.json", SHOVEL, "no-ack", "on-confirm"),
+    ],
+)
+def test_a_weak_value_that_no_forecast_covers_keeps_the_audit_from_passing(tmp_path, system, name, text, weak, sound):
+    folder = edited(tmp_path / "files", system)
+    codes = [audited(written(folder, {name: text.replace("VALUE", value)}))[0] for value in (weak, sound)]
+    assert codes == [3, 0]
+
+
+def test_the_replicas_of_another_product_do_not_count(tmp_path):
+    loki = "common:\n  replication_factor: 1\n# ships the logs of kafka\n"
+    assert audited(written(edited(tmp_path / "files", "kafka"), {"loki.yaml": loki}))[0] == 0
+
+
+@pytest.mark.parametrize(("host", "is_found"), [("192.0.2.13", True), ("192.0.2.11", False)])
+def test_a_slave_that_copies_another_group_is_an_error(tmp_path, host, is_found):
+    folder = edited(tmp_path / "files", "rocketmq", ("broker-a-1.conf", "", f"haMasterAddress={host}:10912"))
+    assert ("copies-other-group" in kinds_in(folder)) == is_found
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"compose.yaml": "services:\n  q:\n    image: acme/queue:3\n"},
+        {"q.yaml": "apiVersion: v1\nkind: Pod\nmetadata: {name: q}\nspec:\n  containers:\n  - image: acme/queue:3\n"},
+    ],
+)
+def test_a_companys_own_image_is_not_judged(tmp_path, files):
+    code, named = not_judged(written(tmp_path / "files", files))
+    assert (code, "no image or command" in named) == (3, True)
