@@ -356,7 +356,7 @@ def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str
             if config is not item:
                 reading.ledger.enter_json(file, item, OF_INFO)
             if config.keys() & {"ack_policy", "durable_name", "deliver_policy"}:
-                consumers.append((str(item.get("stream_name", "")), _with_ack_policy(_members(reading, file, config))))
+                consumers.append((str(item.get("stream_name", "")), _consumer_members(reading, file, config)))
             elif config.keys() & {"subjects", "num_replicas", "storage", "retention", "mirror"}:
                 streams.append(_with_consumer_count(_members(reading, file, config), item))
                 _note_outages(reading, file, config, item)
@@ -395,9 +395,11 @@ def _member_problem(key: str, value: object, config: JsonObject) -> str:
     return "NATS takes only its keywords, in lower case" if value is None or is_cased else ""
 
 
-def _with_ack_policy(consumer: Part) -> Part:
+def _consumer_members(reading: Reading, file: TextFile, config: JsonObject) -> Part:
     """Return a consumer with the server's default, none, if its JSON names no policy. The lab's own has explicit."""
-    consumer.entries.setdefault("ack_policy", Entry("ack_policy", "none", consumer.file, 0))
+    consumer = _members(reading, file, config)
+    if "ack_policy" not in config:
+        consumer.entries["ack_policy"] = Entry("ack_policy", "none", file, 0)
     return consumer
 
 
