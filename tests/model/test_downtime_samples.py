@@ -17,7 +17,7 @@ def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_
     order = Order(SOUND, ("kill-leader",), downtime_s=8.0, later_defects=later_defects)
     assessment, runs = assessed(order, tmp_path)
     assert ([*wrong_statements_of_assessment(order, assessment, runs)], assessment.verdict) == ([], verdict)
-    assert assessment.rows[0].downtime_samples > 1
+    assert assessment.rows[0].measured.downtime_samples > 1
 
 
 @pytest.mark.slow
@@ -32,7 +32,9 @@ def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_p
         planted = replace(assessment, candidates=(replace(candidate, rows=rows),))
         return {kind for kind, _ in wrong_statements_of_assessment(order, planted, runs)}
 
-    assert ([run.times for run in runs], row.downtime_samples, row.gate) == ([1, 4], 5, "valid"), row.sampled_down_s
+    assert ([run.times for run in runs], row.measured.downtime_samples, row.gate) == ([1, 4], 5, "valid"), (
+        row.measured.sampled_down_s
+    )
     assert [noticed(samples) for samples in (1, 5, 6)] == [{"too few samples"}, set(), {"invented samples"}]
 
 
