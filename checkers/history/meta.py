@@ -11,6 +11,7 @@ from checkers.declarations.words import Words
 from checkers.declarations.workload_traits import Traits
 from checkers.history.event import FORMAT
 from checkers.history.older_meta import (
+    FEATURES_OF_FORMAT_2,
     lacks_min_in_sync,
     upgraded_meta,
     with_claims_about_service,
@@ -358,9 +359,10 @@ class NewerFormatError(MetaError):
 
 
 class _Format(msgspec.Struct, frozen=True):
-    """The key of the meta event that is read first, since a later version may have changed all others."""
+    """The keys of the meta event that are read first, since a later version may have changed all others."""
 
     format: int = 1
+    features: frozenset[str] | None = None
 
 
 def _check_format(stated: _Format) -> None:
@@ -368,6 +370,8 @@ def _check_format(stated: _Format) -> None:
     if not 1 <= stated.format <= FORMAT:
         error = NewerFormatError if stated.format > FORMAT else MetaError
         raise error(f"the history is of format {stated.format}; this program reads formats 1 to {FORMAT}")
+    if (stated.features or frozenset()) - FEATURES_OF_FORMAT_2:
+        raise NewerFormatError("the history uses features of a later version")
 
 
 def parse_meta(value: Any) -> Meta:

@@ -16,6 +16,16 @@ from checkers.declarations.claims import Abilities, Claims, Remedy, Successor
 from checkers.declarations.remedy import with_same_role_after_promotion
 from checkers.declarations.workload_traits import Traits
 
+FEATURES_OF_FORMAT_2: Final = frozenset({
+    "cleanup", "commands", "confirmed-acknowledgements", "consumer-changes", "drain-parts", "expiring-kept-keys",
+    "extents", "failed-sends", "far-clients", "held-retries", "idle-load", "incomplete-aging", "judged-elections",
+    "kept-keys", "leases", "machine-trouble", "message-kinds", "missing-keys", "program-bounds", "program-databases",
+    "program-groups", "program-observations", "program-scope", "program-stops", "promised-copies", "remote-escape",
+    "repaired-starts", "repairs", "restart-after-hang", "shortage", "topic-changes", "unconfirmed-steps",
+    "user-checks", "user-faults", "vanished-metadata", "workload-traits",
+})  # fmt: skip
+"""All that a meta event of that format may list under `features`."""
+
 
 class _Declared(msgspec.Struct, frozen=True):
     """What earlier releases recorded of a system file; `Claims` explains the fields."""

@@ -30,6 +30,10 @@ def test_a_later_format_is_named_before_other_keys_are_read(tmp_path, options):
     assert "damaged" not in done.errors
 
 
+def test_a_feature_that_no_release_has_written_is_refused(tmp_path):
+    assert typed("lab", "check", str(with_meta(tmp_path, {"format": 2, "features": ["tiers"]}))).code == 2
+
+
 @pytest.mark.parametrize("wrong", [0, "2"])
 def test_a_wrong_format_is_refused(tmp_path, wrong):
     with pytest.raises(HistoryError):
