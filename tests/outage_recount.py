@@ -80,7 +80,8 @@ def disagreements(history, outages, faults):
             yield f"no send failed or waited until the end of the outage from {begin} to {end} s"
         is_total = outage.get("down", {}).get("affected") == "topic"
         since, until = outage["down"]["silence"] if is_total else (0, 0)
-        if any(one.is_acknowledged and since + ROUNDING_S < one.end < until - ROUNDING_S for one in sends):
+        served = (one for one in sends if one.is_acknowledged and since + ROUNDING_S < one.end < until - ROUNDING_S)
+        if any(not _meets_fault_of_clients(history, faults, one) for one in served):
             yield f"the whole topic was not down from {since} to {until} s"
 
 
@@ -91,13 +92,14 @@ def _covers(outage, instant):
 
 def _is_failure_of_lab(history, faults, send):
     """Tell whether the lab has cut a send off: by a fault of clients, or while it was in flight or held back."""
-    for fault in faults:
-        (begin, _), (_, end) = fault["from"], fault["to"]
-        if send.begin < begin <= send.end:
-            return True
-        if set(fault["targets"]) & set(history.meta.clients) and begin <= send.begin <= end:
-            return True
-    return False
+    is_in_flight = any(send.begin < fault["from"][0] <= send.end for fault in faults)
+    return is_in_flight or _meets_fault_of_clients(history, faults, send)
+
+
+def _meets_fault_of_clients(history, faults, send):
+    """Tell whether a send began during such a fault. The time of its answer then says nothing about the cluster."""
+    of_clients = (fault for fault in faults if set(fault["targets"]) & set(history.meta.clients))
+    return any(fault["from"][0] <= send.begin <= fault["to"][1] for fault in of_clients)
 
 
 def _asked_s(history, gap):

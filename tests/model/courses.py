@@ -39,7 +39,7 @@ def _unfounded(truth, row):
     if course.majority_could_serve and any(period.end_s >= end_s for period in lacking):
         yield "no majority was connected"
     if after := course.after_election:
-        seen_s = row.rto["certain"][0] + after.until_election_s
+        seen_s = max(row.rto["certain"][0], begin_s) + after.until_election_s
         own = (one.at_s for one in record.elections if one.leader == after.leader)
         is_longest = course.downtime_s[0] == row.rto["rto"][0] and not truth.scenario.idle
         if is_longest and not any(-TOLERANCE_S <= seen_s - at_s <= seen_within_s for at_s in own):

@@ -24,6 +24,8 @@ RARE_SEEDS = {
     "an acknowledgement that is on its way at a kill": 3455,
     "a work queue with a message that awaits its redelivery": 3288,
     "a backlog before the next fault": 5924,
+    "a fault of a consumer just before one of the brokers": 1178,
+    "a standstill that began before the previous fault": 1659,
     "a standstill in which messages expire": 2777,
     "a hang after a skip": 3356,
     "sends of a client that is cut off": 3989,
@@ -54,7 +56,7 @@ def test_the_rare_seeds_still_draw_their_cases():
         (one.shape.partitions, one.shape.consumers, one.shape.retention, one.behaviour.batch, one.faults, one.defects)
         for one in map(scenario_of, RARE_SEEDS.values())
     ]
-    assert zlib.crc32(repr(drawn).encode()) == 598494598
+    assert zlib.crc32(repr(drawn).encode()) == 1620267573
 
 
 def test_consumers_that_empty_a_work_queue_late_hide_no_loss_and_do_not_pass():

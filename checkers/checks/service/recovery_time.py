@@ -182,9 +182,10 @@ def _judge_fault(
         if allowed_s is not None:
             findings.doubt(f"{fault.kind} ({fault.id}): no {'sends' if is_of_sends else 'deliveries'} to measure")
         return
-    if _has_figure(downtime):
-        metric = f"RTO {fault.id} s" if is_of_sends else f"consumer RTO {fault.id} s"
-        findings.metrics[metric] = (round(downtime.lower, 3), round(downtime.upper, 3))
+    if not _has_figure(downtime):
+        return
+    metric = f"RTO {fault.id} s" if is_of_sends else f"consumer RTO {fault.id} s"
+    findings.metrics[metric] = (round(downtime.lower, 3), round(downtime.upper, 3))
     if allowed_s is None or _most_s(downtime) <= allowed_s or _is_judged_under_other_fault(downtime, by_fault):
         return
     reason = _why_unproven(facts, downtime, allowed_s)

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import accumulate
 
-from checkers.facts.availability.outages import NOTABLE_NS, Outage, fault_end
+from checkers.facts.availability.outages import MIN_OUTAGE_NS, NOTABLE_NS, Outage, fault_end
 from checkers.facts.availability.timeline import Direction, Requests, Timeline
 from checkers.facts.facts import Facts
 from checkers.facts.faults.commands import AFTERMATH_NS
@@ -24,7 +24,10 @@ def has_taken_effect(fault: RecordedFault) -> bool:
 
 def began_before(outage: Outage, fault: RecordedFault, meta: Meta) -> bool:
     """Tell whether an outage was under way when a fault was injected, for too long to be taken for its effect."""
-    return fault.inject_begin - outage.certain[0] >= _usual_wait_ns(outage.timeline, meta)
+    begin = outage.certain[0]
+    if outage.timeline.requests is Requests.MESSAGES:  # the first may have waited since before the outage's own fault
+        begin = min(begin, outage.noticed - MIN_OUTAGE_NS)
+    return fault.inject_begin - begin >= _usual_wait_ns(outage.timeline, meta)
 
 
 def _usual_wait_ns(timeline: Timeline, meta: Meta) -> int:
@@ -49,6 +52,7 @@ class Attribution:
         outage = replace(outage, groups=self._groups(outage))
         nearby = self._nearby(outage)
         fault = self._fault(outage, nearby)
+        nearby = [one for one in nearby if self._can_begin(one, outage)]
         first = bisect_left(self._injections, outage.possible[0])
         stop = bisect_right(self._injections, outage.certain[1])
         met = [one for one in self._faults[first:stop] if one.inject_begin > outage.certain[0] or one in nearby]
