@@ -20,6 +20,7 @@ from msgspec import to_builtins
 from benches.bench import Bench, Session
 from benches.support.figures import Figure
 from checkers.check_budget import DEFAULT_BUDGET
+from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.history.event import Event
@@ -27,7 +28,7 @@ from checkers.judging.judgement import CHECKERS, compose, required_checkers, run
 from lab.recording.merge import write_history
 
 OPERATIONS: Final = 1_000_000
-MESSAGES: Final = ("C1", "C5", "C6")
+MESSAGES: Final = (CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.LOG_FOLLOWS_TIME, CheckCode.READ_AS_WRITTEN)
 """Checks that are measured without `--all`: acknowledged messages, order, and reads."""
 GOALS: Final = {False: (20.0, 1500.0), True: (30.0, 2048.0)}
 """Goals for a million operations, in seconds and megabytes, without and with `--all`."""

@@ -1,4 +1,5 @@
-"""Measures the recovery time (RTO) of a DLedger group after its leader was killed or cut off, as check C14 reports it.
+"""Measures the recovery time (RTO) of a DLedger group after its leader was killed or cut off, as check recovery-time
+reports it.
 
 Each kind of fault has one run in which it hits the leader many times. Between two faults, the service becomes steady
 and the old leader joins the group again. Sixteen open-loop clients send twenty messages a second each, without retries,
@@ -13,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from benches.support.figures import Figure
+from checkers.declarations.check_names import CheckCode
 from checkers.results.verdict import Validity
 from lab.cli.run_and_judge import carry_out
 from lab.errors import LabError
@@ -46,17 +48,22 @@ def rto_plan(kind: str, times: int) -> Plan:
 
 
 def upper_bounds(kind: str, verdict: Mapping[str, Any]) -> list[float]:
-    """Return the upper bounds of the recovery times from C14's record of a run, sorted.
+    """Return the upper bounds of the recovery times from recovery-time's record of a run, sorted.
 
-    A fault after which the service did not recover before the next one counts as endless. Raises LabError if C14 did
-    not judge the faults.
+    A fault after which the service did not recover before the next one counts as endless. Raises LabError if
+    recovery-time did not judge the faults.
     """
     record = next(
-        (check_record for check_record in verdict["records"] if check_record["checker"].split()[0] == "C14"), None
+        (
+            check_record
+            for check_record in verdict["records"]
+            if check_record["checker"].split()[0] == CheckCode.RECOVERY_TIME
+        ),
+        None,
     )
     service: Mapping[str, Mapping[str, Any]] = {} if record is None else record["details"].get("service", {})
     if not service:
-        raise LabError(f"C14 measured no {kind}: {'; '.join(verdict['why'])}")
+        raise LabError(f"recovery-time measured no {kind}: {'; '.join(verdict['why'])}")
     bounds = (None if fault["rto"] is None else fault["rto"][1] for fault in service.values())
     return sorted(math.inf if bound is None else bound for bound in bounds)
 

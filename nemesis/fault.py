@@ -1,7 +1,7 @@
 """A fault: its injection, its healing, and the proofs of both.
 
 Each kind of fault implements ``Fault``. ``FaultRun`` injects and heals one fault and returns a record of each half. It
-never raises: what could not be proven is ``verified: false`` with the reason in the evidence (checkers C19).
+never raises: what could not be proven is ``verified: false`` with the reason in the evidence (check faults-proven).
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence

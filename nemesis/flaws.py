@@ -1,4 +1,5 @@
-"""Planted flaws of the levers: each makes one lever report what it did not do, and the proofs must notice (C19).
+"""Planted flaws of the levers: each makes one lever report what it did not do, and the proofs must notice
+(faults-proven).
 
 ``with_flawed_levers(world, flaws)`` returns the same world with levers that do nothing, or half of what they report.
 """

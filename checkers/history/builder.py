@@ -78,7 +78,8 @@ _EVENT: Final = msgspec.json.Decoder(Event)
 class HistoryBuilder:
     """Takes events in order and builds a `History`.
 
-    A history that breaks its rules raises no exception here: the breaches are recorded, and the check C0 judges them.
+    A history that breaks its rules raises no exception here: the breaches are recorded, and the check history-sound
+    judges them.
     """
 
     def __init__(self) -> None:
@@ -451,7 +452,8 @@ class HistoryBuilder:
         )
 
     def _check_values(self, sends: Sends) -> None:
-        """Check the rules 5 and 6 of C0: each value is sent once, and no value that was read comes from another run.
+        """Check the rules 5 and 6 of history-sound: each value is sent once, and no value that was read comes from
+        another run.
 
         A value of another run shows that a node's store was not empty when this run began.
         """
@@ -513,10 +515,10 @@ def load_history(
 ) -> History:
     """Load a history file.
 
-    A file that ends too early or is damaged gives the history up to the damage, with `damage` set; C0 then makes the
-    verdict unknown. With `strict`, and if not even the meta event could be read, it raises `HistoryError` instead.
-    `OSError` passes through. With `folder` (that of the run) the file must lie inside it, also after following links.
-    `reader` reads simple lines; without it the result is the same, but takes longer.
+    A file that ends too early or is damaged gives the history up to the damage, with `damage` set; history-sound then
+    makes the verdict unknown. With `strict`, and if not even the meta event could be read, it raises `HistoryError`
+    instead. `OSError` passes through. With `folder` (that of the run) the file must lie inside it, also after following
+    links. `reader` reads simple lines; without it the result is the same, but takes longer.
     """
     builder = HistoryBuilder()
     take = partial(builder.take, reader) if reader is not None else None

@@ -89,7 +89,7 @@ class NameTable(dict[Any, int]):
 
 @dataclass(frozen=True, slots=True)
 class Breach:
-    """A place where a history breaks one of the rules 1 to 6 of C0; `index` is the event that shows it."""
+    """A place where a history breaks one of the rules 1 to 6 of history-sound; `index` is the event that shows it."""
 
     rule: int
     index: int
@@ -232,10 +232,10 @@ class History:
     """The history of one run, as its clients, its nemesis and its lab recorded it.
 
     `other_events` has the events that have no columns, by their `f`: those of the lab, and of rare client operations.
-    `damage` says why the file could not be read to its end, `breaches` where the history breaks the rules of C0.
-    `other_attempts` has, by the invocation of each send with `tries`, the queues (None: not told) of the attempts that
-    may have stored its message, without the one whose answer the send has. `error_samples` has the texts of the errors
-    of some sends, spread evenly over time, by the event of their completion.
+    `damage` says why the file could not be read to its end, `breaches` where the history breaks the rules of
+    history-sound. `other_attempts` has, by the invocation of each send with `tries`, the queues (None: not told) of the
+    attempts that may have stored its message, without the one whose answer the send has. `error_samples` has the texts
+    of the errors of some sends, spread evenly over time, by the event of their completion.
     """
 
     meta: Meta

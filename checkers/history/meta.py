@@ -61,7 +61,8 @@ class GroupMeta(msgspec.Struct, frozen=True):
 
 
 class Progress(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What C15 demands: after `grace_s` seconds in which a quorum was available, a success in every `window_s` seconds.
+    """What progress-with-quorum demands: after `grace_s` seconds in which a quorum was available, a success in every
+    `window_s` seconds.
 
     A grace period above `GRACE_MOST_S` could hide stalls, so `because` must name the timers that require it.
     """

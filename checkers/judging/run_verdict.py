@@ -250,7 +250,7 @@ def _explained(
 
 
 def _headline(records: Sequence[Record], valid: Validity) -> str:
-    """Return the headline of the verdict: its result, and in which mode C5 judged the order."""
+    """Return the headline of the verdict: its result, and in which mode log-follows-time judged the order."""
     order = _record_of(records, CheckCode.LOG_FOLLOWS_TIME)
     mode = f" — order: {order.mode}" if order is not None and order.mode else ""
     return f"{valid.word}{mode}"
@@ -280,11 +280,11 @@ def _why(
     return distinct_sentences(reasons)
 
 
-def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:
+def _survival(survival: Record | None, valid: Validity, words: Words) -> list[str]:
     """Return the first reasons: how many acknowledged messages survived, and how many with a weaker status."""
-    if c1 is None:
+    if survival is None:
         return []
-    counts = c1.counts
+    counts = survival.counts
     promised = counts.get("SEND_OK", 0)
     weak = counts.get("weaker status", 0)
     lost = counts.get("lost", 0) + counts.get("vanished", 0)

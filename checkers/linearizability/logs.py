@@ -3,7 +3,8 @@
 For each offset o, L(o) is the call of its append, or of a read that found the end there; U(o) is the return of its
 append or of a read of it. The log is linearizable iff every offset has one writer, all reads of an offset agree with
 it, and the largest L of offsets up to o never exceeds U(o). An append of unknown outcome whose value was read has its
-offset from the read and an open return; others may fill holes, the k-th earliest the k-th hole. Checker C5, strict.
+offset from the read and an open return; others may fill holes, the k-th earliest the k-th hole. Check log-follows-time,
+strict.
 """
 
 from dataclasses import dataclass, field

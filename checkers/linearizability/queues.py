@@ -5,7 +5,8 @@ certainly put in before `b` and `b` certainly taken before `a`; or "it was empty
 unknown outcome: N(t) counts acknowledged values never seen again that were in before t, M(t) the unknown dequeues
 called before t. Every value `b` that was taken demands N(its enqueue's call) <= M(its dequeue's return), and an
 instant is good for "empty" iff nothing seen later is certainly inside and N <= M there. The demands are nested, so
-counting is exact. Source: Henzinger, Sezgin & Vafeiadis, CONCUR 2013, extended to unknown outcomes; checker C4.
+counting is exact. Source: Henzinger, Sezgin & Vafeiadis, CONCUR 2013, extended to unknown outcomes; check
+first-in-first-out.
 """
 
 from dataclasses import dataclass, field

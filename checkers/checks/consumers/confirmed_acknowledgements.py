@@ -1,4 +1,5 @@
-"""Did a group get a message again after the server had confirmed its acknowledgement? A part of C11.
+"""Did a group get a message again after the server had confirmed its acknowledgement? For the check
+consumer-offsets-kept.
 
 Each such delivery is a finding, and the consumers themselves may give two excuses. It may have waited in a client
 library since before the acknowledgement, unless that client began later, had found its buffer empty since, or had

@@ -1,4 +1,4 @@
-"""C11, consumer-offsets-kept: does a consumer group find its committed offsets again?
+"""The check consumer-offsets-kept: does a consumer group find its committed offsets again?
 
 For each group and queue, a fetch must not answer less than the largest offset whose commit had ended before the fetch
 began, nor more than any commit that began before the fetch ended. How binding a commit is depends on the system

@@ -1,8 +1,8 @@
 """The check "delivery": after the drain, had every consumer group handled every message that was promised?
 
 A message counts as handled when a handler of the group has ended with success, or when it became a dead letter
-after a retry. Messages that are gone from the log itself are findings of C1 and not counted here. Several
-deliveries of one message are legal and counted.
+after a retry. Messages that are gone from the log itself are findings of acknowledged-survive and not counted here.
+Several deliveries of one message are legal and counted.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,5 @@
-"""C1, acknowledged-survive: does every acknowledged message survive, and is nothing delivered that was never sent?
+"""The check acknowledged-survive: does every acknowledged message survive, and is nothing delivered that was never
+sent?
 
 The check works on the log of each queue, so reading an offset again is no second delivery. Only SEND_OK is a promise:
 messages that were answered with a weaker status are counted if they are gone, and never make the check invalid.

@@ -1,10 +1,10 @@
-"""C10, acknowledgement-levels-hold: what did each level of acknowledgement promise, given what was broken, and was it
-kept?
+"""The check acknowledgement-levels-hold: what did each level of acknowledgement promise, given what was broken, and was
+it kept?
 
 The promise of a level follows from the configuration and from what the faults destroyed. Every lost SEND_OK is a
-violation of C1, under every configuration. This check tells whether the configuration could have kept the message
-(`lost-promised`: the cluster broke its promise) or not (`lost-weak`: that setting never promised it). A promise of
-copies that the faults made impossible is broken even without a loss. Takes O(n) time.
+violation of acknowledged-survive, under every configuration. This check tells whether the configuration could have kept
+the message (`lost-promised`: the cluster broke its promise) or not (`lost-weak`: that setting never promised it). A
+promise of copies that the faults made impossible is broken even without a loss. Takes O(n) time.
 """
 
 from collections.abc import Iterator, Mapping

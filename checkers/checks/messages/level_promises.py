@@ -1,4 +1,4 @@
-"""The levels of acknowledgement, and a text for what each one promises. A part of C10."""
+"""The levels of acknowledgement, and a text for what each one promises. For the check acknowledgement-levels-hold."""
 
 from dataclasses import dataclass
 from typing import Final

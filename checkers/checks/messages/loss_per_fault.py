@@ -1,8 +1,9 @@
-"""C16, loss-per-fault: how much did each fault cost? RPO as counts and intervals.
+"""The check loss-per-fault: how much did each fault cost? RPO as counts and intervals.
 
-The check only measures: whether a loss is a violation is decided by C1 (a lost SEND_OK always is). A bound in the plan
-turns a measured value into a violation. A lost message counts for every fault that its loss took. The check itself
-knows only the totals; `checkers.explanation.losses.loss_faults` repeats it with the faults that the explanation blames.
+The check only measures: whether a loss is a violation is decided by acknowledged-survive (a lost SEND_OK always is). A
+bound in the plan turns a measured value into a violation. A lost message counts for every fault that its loss took. The
+check itself knows only the totals; `checkers.explanation.losses.loss_faults` repeats it with the faults that the
+explanation blames.
 """
 
 from collections import Counter, defaultdict

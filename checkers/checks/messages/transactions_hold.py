@@ -1,4 +1,4 @@
-"""C23, transactions-hold: is every committed transaction delivered, and no other one?
+"""The check transactions-hold: is every committed transaction delivered, and no other one?
 
 What a transaction means follows from the claims. One of several messages is committed by its commit, and must not show
 in part. A pipeline must have one output for each input below its committed progress.

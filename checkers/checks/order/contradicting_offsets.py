@@ -1,4 +1,4 @@
-"""C6, read-as-written, first part: offsets and values that contradict each other, whichever client got them.
+"""For the check read-as-written: offsets and values that contradict each other, whichever client got them.
 
 These are two values at one offset, one value at several, and a value in a queue that it was not sent to. Two promised
 values at one offset are always a violation. After a change of roles an offset may rightly be given again if the other

@@ -1,4 +1,4 @@
-"""C4, first-in-first-out: can a queue that is first in, first out explain what each consumer took out of it?
+"""The check first-in-first-out: can a queue that is first in, first out explain what each consumer took out of it?
 
 The queue is a black box: only what was put in, what came out and when counts, no offset. A stream is one queue as one
 consumer emptied it: by polls of a group (or of one process) that was assigned the queue and read on from its beginning.
@@ -11,9 +11,9 @@ what was read) are not judged, and neither are those of a group that may have ha
 did not happen.
 
 There are two kinds of defects and no others (Henzinger, Sezgin & Vafeiadis, CONCUR 2013; with unknown outcomes, checker
-C4): *fresh*, a message taken before it was put in or never put in; *order*, a message put in first and taken last, or
-never. An empty poll proves nothing. Takes O(n log n) time and O(n) memory; only where values are not unique there is a
-search, within a budget.
+first-in-first-out): *fresh*, a message taken before it was put in or never put in; *order*, a message put in first and
+taken last, or never. An empty poll proves nothing. Takes O(n log n) time and O(n) memory; only where values are not
+unique there is a search, within a budget.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,5 @@
-"""C29, handled-in-order: does each consumer group handle the messages of one ordering key in the order of their sends?
+"""The check handled-in-order: does each consumer group handle the messages of one ordering key in the order of their
+sends?
 
 Each sending thread has one key, and a value is `run/thread/counter`. Only the first successful handling counts, since a
 group may go back to an older offset. A message that was lost or never handled is a finding of another check.

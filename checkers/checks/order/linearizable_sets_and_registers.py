@@ -1,5 +1,5 @@
-"""C2, C3 and C13: are the operations on sets and registers linearizable? They are given to the judges of `lab check
---model set`, `set-full` and `cas-register`.
+"""The checks set-keeps-elements, set-elements-stay and registers-linearizable: are the operations on sets and registers
+linearizable? They are given to the judges of `lab check --model set`, `set-full` and `cas-register`.
 
 `lab run` writes no operation on a set or a register; a history that another program wrote in the lab's format may have
 some.

@@ -1,5 +1,5 @@
-"""C5, log-follows-time: does the order of the log agree with the order of real time? Exact for queues whose offsets are
-known.
+"""The check log-follows-time: does the order of the log agree with the order of real time? Exact for queues whose
+offsets are known.
 
 Every operation allows a range `[lo, hi]` of log states (state 2k+1: in the middle of the append at offset k; 2L: the
 log holds exactly L). If `a` had ended before `b` began and `lo(a) > hi(b)`, no order of the operations explains both;

@@ -1,4 +1,4 @@
-"""C27, operations-linearizable: do the calls of a workload without messages fit its model?"""
+"""The check operations-linearizable: do the calls of a workload without messages fit its model?"""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""C6, read-as-written: do all readers see one log of each queue, in the order in which it was written?
+"""The check read-as-written: do all readers see one log of each queue, in the order in which it was written?
 
 The anomalies are those of the Jepsen workload for Kafka.
 """

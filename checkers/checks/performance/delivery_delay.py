@@ -1,4 +1,5 @@
-"""How long did messages wait for a reader that had read all before them and asked for more? A part of C22.
+"""How long did messages wait for a reader that had read all before them and asked for more? For the check
+nodes-stay-steady.
 
 Push consumers do not record how long a pull took, since a pull lasts until there is a message. These delays replace it.
 """

@@ -1,4 +1,4 @@
-"""Does what a node uses, or how long it takes, grow with the number of operations? A part of C22.
+"""Does what a node uses, or how long it takes, grow with the number of operations? For the check nodes-stay-steady.
 
 The slope is the median of the slopes between all pairs of points (Theil-Sen estimator), which a burst does not move.
 Growth must last: each quarter of the run stands above the one before, and most pairs of points rise. So a pool that

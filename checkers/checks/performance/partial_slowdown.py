@@ -1,5 +1,5 @@
 """Do some sends take longer and longer while most do not: those to one queue, those of one client, every tenth, or all
-at some moments? A part of C22.
+at some moments? For the check nodes-stay-steady.
 
 The response times of all sends of a node do not show that. So each queue and each client is compared with all sends of
 the same node at the same time, which also leaves out what other work on the machine delays. And the slowest few are

@@ -1,4 +1,4 @@
-"""How long after its leader did each replica have what was written? A part of C22.
+"""How long after its leader did each replica have what was written? For the check nodes-stay-steady.
 
 Clients ask only the leader, so a slow replica would go unseen. The lab's status questions show where the leader's log
 ended at certain instants; in between it is taken to grow evenly.

@@ -1,4 +1,5 @@
-"""How long did each node take to answer, and which requests did it not answer while it served others? Parts of C22.
+"""How long did each node take to answer, and which requests did it not answer while it served others? For the check
+nodes-stay-steady.
 
 A request that ends by its timeout proves little alone: an overloaded node answers nobody in time, and a client's
 process that stalls receives nothing. But if the same node was asked later by clients of the same process and

@@ -1,4 +1,5 @@
-"""Did an acknowledgement promise more copies than the faults allowed? A part of C8 or, without its terms, of C10.
+"""Did an acknowledgement promise more copies than the faults allowed? For the check one-leader-per-term or, without its
+terms, for acknowledgement-levels-hold.
 
 For example, a master answers that two brokers have a message while its only slave is dead, or that all replicas in
 sync have it while one of them is cut off. Only a send that lies wholly within proven faults counts, so one that was

@@ -1,4 +1,4 @@
-"""Did a leader acknowledge sends although it was deposed? A part of C8."""
+"""Did a leader acknowledge sends although it was deposed? For the check one-leader-per-term."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

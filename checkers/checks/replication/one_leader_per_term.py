@@ -1,4 +1,4 @@
-"""C8, one-leader-per-term: does every term have one leader, and does a deposed leader stop acknowledging?
+"""The check one-leader-per-term: does every term have one leader, and does a deposed leader stop acknowledging?
 
 Two leaders at one time are normal while an old one that is cut off has not noticed the new one, as long as their terms
 differ; that overlap is measured. Violations are two leaders in one term, a term that goes back, a vote given twice or

@@ -1,4 +1,4 @@
-"""C7, replicas-agree: do the replicas of a group hold the same log, and all of what was promised?
+"""The check replicas-agree: do the replicas of a group hold the same log, and all of what was promised?
 
 In the words of Raft, the index of a record is its log offset in bytes, its term is an epoch (number and random id), and
 committed is what the strongest replica had acknowledged (`commit` of a dump). In a Raft group a term is its number

@@ -1,4 +1,4 @@
-"""C7, replicas-agree, second part: do the replicas' logs hold what clients were told?
+"""For the check replicas-agree: do the replicas' logs hold what clients were told?
 
 A record carries its queue and its position there. If the final drain read a message elsewhere, the index that leads
 readers does not point to the record with that position. If no replica holds a record of a message that was read, the

@@ -1,5 +1,5 @@
-"""Was a group that elects still catching up when the drain gave up waiting for equal replicas (D4), or does it hang? A
-part of C15.
+"""Was a group that elects still catching up when the drain gave up waiting for equal replicas (D4), or does it hang?
+For the check progress-with-quorum.
 
 A follower of a RocketMQ release may need minutes to catch up on a busy machine, and nobody promises how long. The last
 answers before the deadline decide. The group was merely late if one leader serves in one term, has committed all that

@@ -1,4 +1,4 @@
-"""C21, monitoring-notices: would the monitoring have reported the faults? Measures the time to detection of every
+"""The check monitoring-notices: would the monitoring have reported the faults? Measures the time to detection of every
 fault, and finds faults that went unnoticed and false alarms.
 
 An alert belongs to the faults during which it begins, or within 15 s after their healing and before the next fault. Up

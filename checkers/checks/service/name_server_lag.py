@@ -1,6 +1,6 @@
 """Measures how far name servers lag behind the brokers.
 
-For how long did name servers lag behind a change of leader, and behind each other? Measured for C18.
+For how long did name servers lag behind a change of leader, and behind each other? Measured for routes-lead-to-leaders.
 """
 
 from bisect import bisect_left, bisect_right
@@ -132,7 +132,7 @@ def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findi
         findings.metrics["clients' view later by s"] = round(max(client_delays_s), 3)
 
 
-# --- For how long did name servers still list a broker that was away? Measured for C14.
+# --- For how long did name servers still list a broker that was away? Measured for recovery-time.
 #
 # That time is part of every client's RTO, and it depends on how the broker went away: a process that dies closes its
 # connections, which a name server notices at once; a host that falls silent closes none, and is listed until its

@@ -1,4 +1,5 @@
-"""C26, programs-go-on: did a user's own programs go on after the faults, and handle each message as often as demanded?
+"""The check programs-go-on: did a user's own programs go on after the faults, and handle each message as often as
+demanded?
 
 `checkers.programs` decides that from the events about the programs.
 """

@@ -1,4 +1,5 @@
-"""What could a name server know? Indexes the real leaders, the dead brokers and the faults in between, for C18."""
+"""What could a name server know? Indexes the real leaders, the dead brokers and the faults in between, for
+routes-lead-to-leaders."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,5 @@
-"""Did the machine's stalls keep a run from testing what its plan says? A part of C0 and of C19."""
+"""Did the machine's stalls keep a run from testing what its plan says? For the checks history-sound and
+faults-proven."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""C19, faults-proven: did every fault take effect, and was every one healed?
+"""The check faults-proven: did every fault take effect, and was every one healed?
 
 A fault that the probes did not confirm makes the run unknown, and so does a proof that the rest of the history
 contradicts. If the plan allows it, a fault that touched nothing is skipped and counted. The run is also

@@ -1,4 +1,4 @@
-"""C0, history-sound: is the history itself sound, and did enough happen in it to judge the run?
+"""The check history-sound: is the history itself sound, and did enough happen in it to judge the run?
 
 Rules 1 to 6 (dense indices and monotonic time; completions match; one outstanding operation a process; nothing after an
 unknown outcome; unique values; no values of another run) concern the evidence itself. If one is broken, the whole run

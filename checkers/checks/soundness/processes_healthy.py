@@ -1,5 +1,5 @@
-"""C20, processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, did a crash take
-a topic or a consumer group, and did a node log a line that it must never log?
+"""The check processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, did a crash
+take a topic or a consumer group, and did a node log a line that it must never log?
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -340,7 +340,7 @@ CHECKER: Final = Checker(
 )
 
 
-# --- States as excuses of C20 why a failed start, or a vanished topic or group, is no violation.
+# --- States as excuses of processes-healthy why a failed start, or a vanished topic or group, is no violation.
 
 _PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",

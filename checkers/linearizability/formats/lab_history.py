@@ -75,7 +75,7 @@ def read(
     Raises `FormatError` with the line of the first mistake.
 
     Values that were sent twice or belong to another run, and processes that go on after an unknown outcome, break rules
-    of check C0, but do not keep a queue from being decided.
+    of check history-sound, but do not keep a queue from being decided.
     """
     builder, lines = _events(source, reader)
     has_calls = not builder.meta.traits.sends_messages

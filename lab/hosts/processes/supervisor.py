@@ -3,7 +3,7 @@
 Every node runs in its host's network namespace, in its own session, and in its own cgroup if the machine has cgroup
 version 2. Its stdin closes when the lab ends, and it gets a death signal if the lab is killed; a separate cleanup
 process then kills its children. The end of a process is noticed through its pidfd. Expected exits belong to a fault or
-to the end of the run; all others are findings (check C20).
+to the end of the run; all others are findings (check processes-healthy).
 
 The class implements ``nemesis.world.Processes``, and `NodeProcesses` and `RunsContainers` of `lab.infrastructure`.
 """

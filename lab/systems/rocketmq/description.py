@@ -220,7 +220,8 @@ def weakened(plan: Plan, settings: Mapping[str, str]) -> list[str]:
 
 
 def progress(plan: Plan, settings: Mapping[str, str]) -> dict[str, Any]:
-    """Return how soon a group must serve again once it has a quorum (check C15), with the reasons for a longer time."""
+    """Return how soon a group must serve again once it has a quorum (check progress-with-quorum), with the reasons for
+    a longer time."""
     if plan.cluster.mode != DLEDGER:
         return {}
     release = _is_release(plan)
@@ -267,7 +268,7 @@ def _is_release(plan: Plan) -> bool:
 
 
 def routing(plan: Plan, settings: Mapping[str, str]) -> dict[str, float]:
-    """Return the timers of name servers and of the brokers' registration in seconds (check C18)."""
+    """Return the timers of name servers and of the brokers' registration in seconds (check routes-lead-to-leaders)."""
     timers = {"register_s": seconds_of(settings, "registerNameServerPeriod")}
     if _is_release(plan):
         timers["slack_s"] = RELEASE_SLACK_S

@@ -1,4 +1,5 @@
-"""C10: what each level of acknowledgement promises, in words. Its findings are in tests/scripts/checks."""
+"""acknowledgement-levels-hold: what each level of acknowledgement promises, in words. Its findings are in
+tests/scripts/checks."""
 
 import pytest
 

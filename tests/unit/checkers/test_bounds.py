@@ -31,7 +31,7 @@ def test_a_bound_on_recovery_is_broken_undecided_or_kept(bound: float, expected:
         (True, {"rpo_count": 0, "rpo_s": 0.0}, Validity.VALID),
         (True, {"lost_weak": 10}, Validity.INVALID),
         (True, {"lost_weak": 1000}, Validity.VALID),
-        (False, {}, Validity.VALID),  # C1 judges the loss; C16 measures it
+        (False, {}, Validity.VALID),  # acknowledged-survive judges the loss; loss-per-fault measures it
         (False, {"rpo_count": 1000, "rpo_s": 10.0}, Validity.VALID),
         (False, {"rpo_count": 100}, Validity.INVALID),
         (False, {"rpo_s": 3.05}, Validity.UNKNOWN),

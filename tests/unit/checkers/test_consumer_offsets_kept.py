@@ -1,4 +1,4 @@
-"""C11 with its golden vectors 32-34: rollbacks, offsets that vanish, offsets from nowhere."""
+"""consumer-offsets-kept with its golden vectors 32-34: rollbacks, offsets that vanish, offsets from nowhere."""
 
 from dataclasses import replace
 

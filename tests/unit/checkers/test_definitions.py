@@ -1,4 +1,5 @@
-"""C1, C6, C9 and C12 against their definitions, applied without any cleverness to small random histories."""
+"""acknowledged-survive, read-as-written, positions-go-forward and no-dirty-reads against their definitions, applied
+without any cleverness to small random histories."""
 
 import random
 from dataclasses import dataclass, field
@@ -49,7 +50,7 @@ def places(shown: list[list[Entry]]) -> dict[str, set[int]]:
     return offsets_by_name
 
 
-# ---- C1 and C12: what is there in the end
+# ---- acknowledged-survive and no-dirty-reads: what is there in the end
 
 
 @pytest.mark.parametrize("seed", ROUNDS)
@@ -110,7 +111,7 @@ def test_c1_and_c12_say_what_their_definitions_say(seed: int) -> None:
         assert types(check_dirty_reads(facts)) == (taken_back if decidable else set()), (seed, number)
 
 
-# ---- C6: what readers saw one after another
+# ---- read-as-written: what readers saw one after another
 
 
 @dataclass
@@ -148,7 +149,7 @@ def polls(rng: random.Random, story: Story, names: list[str]) -> list[Poll]:
 
 @dataclass
 class Seen:
-    """What the definitions of C6 find in polls of one queue."""
+    """What the definitions of read-as-written find in polls of one queue."""
 
     outcome: dict[str, str]
     polls: list[Poll]
@@ -222,7 +223,7 @@ def test_c6_says_what_its_definitions_say(seed: int) -> None:
         assert types(check_read_as_written(gather(story.history()))) == wrong, (seed, number)
 
 
-# ---- C9: what nodes told of their positions
+# ---- positions-go-forward: what nodes told of their positions
 
 
 @pytest.mark.parametrize("seed", ROUNDS)

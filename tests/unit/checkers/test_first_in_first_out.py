@@ -1,4 +1,5 @@
-"""C4: what consumers took out of a queue, as a black box: each anomaly, a near miss, and all against every order."""
+"""first-in-first-out: what consumers took out of a queue, as a black box: each anomaly, a near miss, and all against
+every order."""
 
 import random
 from collections import Counter

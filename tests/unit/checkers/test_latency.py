@@ -1,4 +1,4 @@
-"""C17: quantiles by phase, censored deliveries, bounds, and whether stalls were hidden."""
+"""latency: quantiles by phase, censored deliveries, bounds, and whether stalls were hidden."""
 
 from typing import Any
 

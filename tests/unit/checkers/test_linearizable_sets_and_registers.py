@@ -1,4 +1,5 @@
-"""C2, C3 and C13: each anomaly of a set or a register with a near miss, and when the checks run."""
+"""set-keeps-elements, set-elements-stay and registers-linearizable: each anomaly of a set or a register with a near
+miss, and when the checks run."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""C16 in the report. Which fault a loss belongs to is in tests/scripts/checks."""
+"""loss-per-fault in the report. Which fault a loss belongs to is in tests/scripts/checks."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""C21: the time to detection of each fault, and alerts that no fault explains."""
+"""monitoring-notices: the time to detection of each fault, and alerts that no fault explains."""
 
 import pytest
 

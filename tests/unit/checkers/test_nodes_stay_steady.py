@@ -1,4 +1,5 @@
-"""C22: growth with the number of operations, slow nodes, forgotten answers; and what only looks like one of them.
+"""nodes-stay-steady: growth with the number of operations, slow nodes, forgotten answers; and what only looks like one
+of them.
 
 A run here has two groups of one broker each, and `RATE` sends a second that go to them in turn.
 """

@@ -1,4 +1,5 @@
-"""C15 with positions that change every second, and who may lead. Its other findings are in tests/scripts/checks."""
+"""progress-with-quorum with positions that change every second, and who may lead. Its other findings are in
+tests/scripts/checks."""
 
 from collections.abc import Iterable
 from typing import Any

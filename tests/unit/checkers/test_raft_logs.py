@@ -61,8 +61,8 @@ def test_junk_in_a_dump_file_makes_it_unusable(tmp_path: Path, line: bytes) -> N
 
 
 def terms_of_answers(folder: Path, logs: dict[str, str]) -> tuple[list[int], set[str], bool]:
-    """Two promises whose answers name no term, the second by B: the terms they are given, C8's and C9's findings, and
-    whether C8 could decide."""
+    """Two promises whose answers name no term, the second by B: the terms they are given, one-leader-per-term's and
+    positions-go-forward's findings, and whether one-leader-per-term could decide."""
     story = RaftStory().asked(end=1000)
     story.epoch = None
     story.say("0>s(A) 0<s(A)@0").asked(2, B, end=1000, queues={QUEUE: [0, 1]})

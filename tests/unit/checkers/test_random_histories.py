@@ -1,4 +1,5 @@
-"""Random histories: C5 against exhaustive search, the identity of C1, and changes that must not matter."""
+"""Random histories: log-follows-time against exhaustive search, the identity of acknowledged-survive, and changes that
+must not matter."""
 
 import random
 from collections.abc import Sequence
@@ -233,7 +234,7 @@ def test_the_same_history_gives_the_same_record_twice() -> None:
 
 
 def test_dropping_a_read_never_makes_an_invalid_run_valid() -> None:
-    """Less evidence may leave a loss undecided or unseen by C6, but a loss the drain proves stays."""
+    """Less evidence may leave a loss undecided or unseen by read-as-written, but a loss the drain proves stays."""
     events = [event for event in simulate_run(SimulatedRun(synchronous=False, seconds=20)) if event.f != "poll"]
     for place, event in enumerate(events):
         event.index = place

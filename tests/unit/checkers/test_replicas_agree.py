@@ -1,4 +1,5 @@
-"""C7 with dump files that are missing, replaced or large. Its other findings are in tests/scripts/checks."""
+"""replicas-agree with dump files that are missing, replaced or large. Its other findings are in
+tests/scripts/checks."""
 
 import hashlib
 from pathlib import Path

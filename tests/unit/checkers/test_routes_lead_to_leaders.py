@@ -1,4 +1,4 @@
-"""C18 with masters that only their statuses show. Its other findings are in tests/scripts/checks."""
+"""routes-lead-to-leaders with masters that only their statuses show. Its other findings are in tests/scripts/checks."""
 
 from typing import Any
 

@@ -46,7 +46,7 @@ _SWITCHES: Final = {"master": "elected", "slave": "follows"}
 class RocketMQWithControllers(RocketMQSystem):
     """A release of Apache RocketMQ whose masters are appointed by its controllers."""
 
-    status_s: float = 3.0  # the requests are short; check C8 counts 5 s without a status as unobserved
+    status_s: float = 3.0  # the requests are short; check one-leader-per-term counts 5 s without a status as unobserved
     dispatch_s: float = 20.0  # a slave learns only every 5 s how far it may index
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:

@@ -1,4 +1,5 @@
-"""Recorded histories keep their labels, and the small vectors of checkers C4 and C5 theirs, in both implementations."""
+"""Recorded histories keep their labels, and the small vectors of check first-in-first-out and log-follows-time theirs,
+in both implementations."""
 
 import re
 from typing import Any

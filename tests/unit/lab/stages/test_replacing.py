@@ -95,7 +95,8 @@ def cluster_of(processes: Processes, elected: Elected | None = None) -> TestClus
 
 
 def test_a_replacement_that_failed_is_tried_again_and_the_drain_says_if_it_never_came() -> None:
-    """A group without a leader for ten seconds was given up, its drain said that all runs, and C15 blamed the group."""
+    """A group without a leader for ten seconds was given up, its drain said that all runs, and progress-with-quorum
+    blamed the group."""
     elected = Elected(refusals=1)
     cluster = cluster_of(Processes(broker_a_0="f1"), elected)
     assert asyncio.run(cluster.operator.replace_destroyed()) == ["broker-a-0 was not replaced: broker-a has no leader"]

@@ -1,4 +1,5 @@
-"""A group that answers before its disks have synced, judged: C10 under loss of power, and not under kill -9."""
+"""A group that answers before its disks have synced, judged: acknowledgement-levels-hold under loss of power, and not
+under kill -9."""
 
 import asyncio
 from collections.abc import Sequence
@@ -66,7 +67,7 @@ async def lived(ending: str, flaws: frozenset[Flaw]) -> tuple[list[int], list[by
 
 
 def judged(ending: str, *flaws: Flaw) -> Record:
-    """C10 over the history of that life."""
+    """acknowledgement-levels-hold over the history of that life."""
     offsets, bodies = asyncio.run(lived(ending, frozenset(flaws)))
     story = RaftStory().tell("0>s(before) 0<s(before)@0")
     for number, offset in enumerate(offsets, 1):

@@ -148,7 +148,8 @@ def test_files_are_read_within_the_term(make_member: Any, monkeypatch: pytest.Mo
 def test_a_leader_that_serves_is_never_told_with_what_it_had_committed_before(
     make_member: Any, monkeypatch: pytest.MonkeyPatch, when: int
 ) -> None:
-    """It takes up its role while it is asked, having committed all: C9 holds its queues against every promise."""
+    """It takes up its role while it is asked, having committed all: positions-go-forward holds its queues against every
+    promise."""
     member, ledger = make_member([2] * 8, role="SLAVE")
     call_count = 0
     real = member._call
@@ -194,7 +195,7 @@ def test_a_vote_that_is_being_written_is_not_told(make_member: Any, text: str | 
 
 
 def test_a_vote_for_nobody_is_told(make_member: Any) -> None:
-    """Which C8 holds against what was told before."""
+    """Which one-leader-per-term holds against what was told before."""
     member, ledger = make_member([2, 2])
     (ledger.root / "currterm").write_text("voteLeader=\ncurrTerm=2\n", encoding="utf-8")
     node_status = status(member)
