@@ -15,7 +15,7 @@ class ClockShifts:
 
     def __init__(self, facts: Facts) -> None:
         self._facts = facts
-        shifts = [fault for fault in facts.windows if fault.has(Effect.SHIFTS_CLOCK)]
+        shifts = [fault for fault in facts.faults if fault.has(Effect.SHIFTS_CLOCK)]
         self._shifts = [shift for shift in shifts if not hits_only_bystanders(facts, shift)]
 
     def while_held(self, send_row: int, until_ns: int) -> list[RecordedFault]:

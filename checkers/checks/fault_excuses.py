@@ -29,7 +29,7 @@ def excuse_by_faults(kind: ExcuseKind, finding: str, faults: Sequence[RecordedFa
 
 def store_losses(facts: Facts, node: str) -> list[RecordedFault]:
     """Return the faults that destroyed a node's store, with its log, its term and its vote."""
-    return [fault for fault in facts.windows if fault.has(*TAKES_STORE) and node in fault.targets]
+    return [fault for fault in facts.faults if fault.has(*TAKES_STORE) and node in fault.targets]
 
 
 def report_unless_excused(facts: Facts, findings: Findings, judged: Iterable[tuple[Anomaly, Excuse | None]]) -> None:

@@ -66,19 +66,19 @@ def cluster_history(facts: Facts) -> ClusterHistory:
     names = list(dict.fromkeys([*replicas, *(node for nodes in helpers.values() for node in nodes), *meta.clients]))
     answers = _answers_by_node(facts, statuses)
     exits = _exit_times_by_node(facts)
-    faults = [window for window in facts.windows if not hit_user_program(window)]
+    faults = [fault for fault in facts.faults if not hit_user_program(fault)]
     nodes = {}
     for node in names:
         is_added_later = node in replicas and meta.group_of_node(node) is None
         first_condition = Condition.ABSENT if is_added_later else Condition.UNKNOWN
-        node_faults = [window for window in faults if node in window.targets]
+        node_faults = [fault for fault in faults if node in fault.targets]
         nodes[node] = _node_changes(first_condition, answers.get(node, ()), exits.get(node, ()), node_faults)
     return ClusterHistory(
         groups=groups,
         helpers=helpers,
         clients=meta.clients,
         nodes=nodes,
-        links=list(_link_changes(facts.windows, {name: meta.host_of(name) for name in names})),
+        links=list(_link_changes(facts.faults, {name: meta.host_of(name) for name in names})),
         log_ends=_log_ends(facts, statuses),
     )
 
@@ -146,12 +146,12 @@ def _exit_times_by_node(facts: Facts) -> dict[str, list[int]]:
     return exits
 
 
-def _link_changes(windows: Sequence[RecordedFault], hosts: Mapping[str, str]) -> Iterator[tuple[int, Links]]:
+def _link_changes(all_faults: Sequence[RecordedFault], hosts: Mapping[str, str]) -> Iterator[tuple[int, Links]]:
     """Yield each time at which the set of cut links changed, with the new state of the links.
 
     `hosts` has the host of each node, since faults cut hosts apart.
     """
-    faults = [window for window in windows if window.loses_packets]
+    faults = [step for step in all_faults if step.loses_packets]
     times = {0, *(time for fault in faults for time in (fault.inject_end, fault.heal_end))}
     previous = None
     for time in sorted(times):

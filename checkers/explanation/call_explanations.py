@@ -107,7 +107,7 @@ def _cause_text(facts: Facts, result: CallResult) -> str:
 
 
 def _loss_faults(facts: Facts, result: CallResult) -> list[RecordedFault]:
-    return [fault for fault in facts.windows if fault.id in result.loss_faults]
+    return [fault for fault in facts.faults if fault.id in result.loss_faults]
 
 
 def _weaknesses(facts: Facts, result: CallResult) -> dict[str, Weakness]:

@@ -32,7 +32,7 @@ def explain_by_command(facts: Facts, loss: Loss) -> LossExplanation | None:
 
     The lab does not know what a command does, so the sentences say only what followed it.
     """
-    commands = [window for window in facts.windows if window.is_command and recorded_command(window).argv]
+    commands = [fault for fault in facts.faults if fault.is_command and recorded_command(fault).argv]
     commands = [command for command in commands if command.inject_begin <= loss.missing_by]
     # The server's own eviction may have removed the messages, so no command is blamed.
     if not commands or last_eviction_ns(facts) >= loss.sent:
@@ -106,7 +106,7 @@ def _are_oldest(facts: Facts, loss: Loss) -> bool:
 def _has_other_fault(facts: Facts, begin: int, end: int) -> bool:
     """Tell whether a fault of the cluster, other than a command, was active between two times or ended shortly
     before."""
-    faults = (fault for fault in facts.cluster_windows if not fault.is_command)
+    faults = (fault for fault in facts.cluster_faults if not fault.is_command)
     return any(fault.inject_begin <= end and begin <= fault.heal_end + MAX_EFFECT_DELAY_NS for fault in faults)
 
 
@@ -134,7 +134,7 @@ def excused_text(facts: Facts) -> str:
     if not (count := facts.excused_count):
         return ""
     removals = facts.retention.by_commands
-    removing = removing_commands(facts.windows)
+    removing = removing_commands(facts.faults)
     commands = [removing[number] for number in np.unique(removals.command[removals.excused])]
     gone = f"{many(count, 'acknowledged message')} {'is' if count == 1 else 'are'} gone"
     return f"{gone} after {_commands_text(commands)}, as the plan allows with may_remove."

@@ -106,7 +106,7 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
                     change = change | early_change
                 elif not change and (facts.send_queue[message.row], history.sends.offset[message.row]) in discarded:
                     name = POSITION_REUSED
-            ids = tuple(window.id for window in faults if window is not None)
+            ids = tuple(step.id for step in faults if step is not None)
             causes.append(
                 MessageCause(message.row, history.values[history.sends.value[message.row]], name, ids, change)
             )
@@ -123,7 +123,7 @@ def _faults_that_reset_positions(facts: Facts) -> dict[int, RecordedFault]:
     several without a send in between, that is the last one that loses data, or else the last one."""
     if not facts.history.meta.claims.consuming_removes:
         return {}
-    crashes = [fault for fault in facts.cluster_windows if fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)]
+    crashes = [fault for fault in facts.cluster_faults if fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)]
     return {
         row: crash
         for crash in sorted(crashes, key=lambda fault: fault.has(*LOSES_DATA))
@@ -187,7 +187,7 @@ def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
 
 def _may_reach_consumers(facts: Facts, fault: RecordedFault) -> bool:
     """Tell whether a fault hit the cluster, or the host of a consumer."""
-    return fault in facts.cluster_windows or hits_consumer(facts.history, fault)
+    return fault in facts.cluster_faults or hits_consumer(facts.history, fault)
 
 
 def _catching_faults(facts: Facts, group: str, rows: Int) -> list[RecordedFault | None]:
@@ -195,7 +195,7 @@ def _catching_faults(facts: Facts, group: str, rows: Int) -> list[RecordedFault 
     consumer's host, of the network, or of a node that has its queue."""
     meta = facts.history.meta
     first = dict[int, RecordedFault]()
-    faults = [fault for fault in facts.windows if _may_reach_consumers(facts, fault) and fault.may_disturb_service()]
+    faults = [fault for fault in facts.faults if _may_reach_consumers(facts, fault) and fault.may_disturb_service()]
     masks = under_way(facts.history, faults, facts.send_queue, rows, group)
     for fault, mask in zip(faults, masks, strict=True):
         is_between = fault.loses_packets or fault.touches(meta.clients)
@@ -218,9 +218,9 @@ def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
     has_losses = bool(len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends))
     resets = [(-1, -1)] + [
         (fault.inject_begin, fault.heal_end)
-        for fault in facts.windows
+        for fault in facts.faults
         if hits_consumer(history, fault)
-        or (fault in facts.cluster_windows and (has_losses or fault.has(Effect.ENDS_PROCESS)))
+        or (fault in facts.cluster_faults and (has_losses or fault.has(Effect.ENDS_PROCESS)))
     ]
     sent = history.events.time[history.sends.invoked]
     answered = history.events.time[history.sends.returned]
@@ -258,7 +258,7 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
     messages = many(len(alike), "message")
     them = "it" if len(alike) == 1 else "them"
     ids = {fault for message in alike for fault in message.faults}
-    faults = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in ids], 3)
+    faults = joined([_fault_text(facts, step.id) for step in facts.faults if step.id in ids], 3)
     if name == _NAMES[KILLED]:
         return f"A consumer held {messages} unhandled when it was killed ({faults}), and no consumer got {them} again."
     if name == POSITION_LOST:
@@ -311,8 +311,8 @@ def _responsible(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:
 
 
 def _fault_text(facts: Facts, fault: str) -> str:
-    window = next(window for window in facts.windows if window.id == fault)
-    return f"{window.phrase if window.recorded_phrase else window.kind} at {at(window.inject_begin)}"
+    step = next(step for step in facts.faults if step.id == fault)
+    return f"{step.phrase if step.recorded_phrase else step.kind} at {at(step.inject_begin)}"
 
 
 def redeliveries_text(facts: Facts, records: Sequence[Record]) -> str:

@@ -34,9 +34,7 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
         return
     idle = facts.idle
     riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}
-    effective = (
-        fault for fault in facts.windows if fault.is_injection_proven and fault.targets and not fault.no_effect
-    )
+    effective = (fault for fault in facts.faults if fault.is_injection_proven and fault.targets and not fault.no_effect)
     faults = [fault for fault in effective if fault.id not in riskless]
     before_load = [fault for fault in faults if fault.inject_end < idle.first_load]
     while_idle = [fault for fault in faults if fault not in before_load and idle.contains(fault)]
@@ -168,14 +166,14 @@ def sends_clause(begun: int, acknowledged: int, when: str) -> str:
 
 def window_texts(facts: Facts) -> list[str]:
     """Return one sentence for each kind of window in a run."""
-    if not any(fault.risk_window for fault in facts.windows):
+    if not any(fault.risk_window for fault in facts.faults):
         return []
     windows = [sends.window for sends in fault_sends(facts).values() if sends.window is not None]
     texts = []
     for stopped, condition in CONDITIONS.items():
-        if own := [window for window in windows if window.stopped is stopped]:
+        if own := [step for step in windows if step.stopped is stopped]:
             begun = sum(one.begun for one in own)
             acknowledged = sum(one.acknowledged for one in own)
-            faults = many(len(own), "fault") if len(facts.windows) > 1 else "the fault"
+            faults = many(len(own), "fault") if len(facts.faults) > 1 else "the fault"
             texts.append(f"Just before {faults}, {sends_clause(begun, acknowledged, f'while {condition}')}.")
     return texts

@@ -312,8 +312,8 @@ def _remedy_for_promoted_leaders(facts: Facts, change: Remedy) -> list[Remedy]:
     if not claims.to_copy or not claims.to_copy_after_promotion:
         return []
     is_advised = bool(claims.to_copy.settings) and claims.to_copy.settings.items() <= change.settings.items()
-    has_promotion = any(window.has(Effect.PROMOTES) for window in facts.windows)
-    is_healed = all(window.permanent or window.heal_begin < facts.span.load_end for window in facts.windows)
+    has_promotion = any(fault.has(Effect.PROMOTES) for fault in facts.faults)
+    is_healed = all(fault.permanent or fault.heal_begin < facts.span.load_end for fault in facts.faults)
     return [claims.to_copy_after_promotion] if is_advised and has_promotion and is_healed else []
 
 
@@ -542,19 +542,19 @@ _DOUBTS: Final = {
 def _crash_state_text(facts: Facts) -> str:
     """Return a sentence about the least realistic crash state of a run; "" if none was drawn and judged."""
     states = [
-        (window, node, seen)
-        for window in facts.windows if isinstance(evidence := window.evidence.get("inject"), Mapping)
+        (fault, node, seen)
+        for fault in facts.faults if isinstance(evidence := fault.evidence.get("inject"), Mapping)
         for node, seen in evidence.items() if isinstance(seen, Mapping) and "arises" in seen
     ]  # fmt: skip
     for arises, doubt in _DOUBTS.items():
-        alike = [(at(window.inject_begin), node, seen) for window, node, seen in states if seen["arises"] == arises]
+        alike = [(at(fault.inject_begin), node, seen) for fault, node, seen in states if seen["arises"] == arises]
         if not alike:
             continue
         time, node, seen = alike[0]
         text = f"The crash state of {node} at {time} {doubt}: {seen.get('because')}."
         later = list(dict.fromkeys(other for other, _, _ in alike if other != time))
         return f"{text} Such a state was also left at {joined(later, 3)}." if later else text
-    times = list(dict.fromkeys(at(window.inject_begin) for window, _, _ in states))
+    times = list(dict.fromkeys(at(fault.inject_begin) for fault, _, _ in states))
     subject = "The crash state" if len(times) == 1 else "The crash states"
     return f"{subject} at {joined(times, 3)} can arise on ext4 or XFS." if times else ""
 

@@ -41,7 +41,7 @@ def with_courses(
     courses = _Courses(measured, ElectionDelays(measured, folder, recognize))
     return [
         msgspec.structs.replace(row, course=courses.of(fault, row))
-        for fault, row in zip(facts.windows, rows, strict=True)
+        for fault, row in zip(facts.faults, rows, strict=True)
     ]
 
 

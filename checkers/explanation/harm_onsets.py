@@ -206,7 +206,7 @@ def _group_of(facts: Facts, scope: str) -> str:
 
 def _onset_of_period(facts: Facts, check: str, period: HarmPeriod, group: str) -> Onset:
     """A fault also fails the operations that are under way, so a harm that began just before one began with it."""
-    injections = (fault.inject_begin for fault in facts.windows if fault.is_injection_proven)
+    injections = (fault.inject_begin for fault in facts.faults if fault.is_injection_proven)
     begin = min((time for time in injections if 0 <= time - period.begin <= _UNDER_WAY_NS), default=period.begin)
     onset = _onset(facts, check, period.clause, begin, group)
     return replace(onset, well_until=period.well_until, reach=reach_of_period(facts, period, group))
@@ -243,7 +243,7 @@ def _first_differing_send(facts: Facts, violation: Anomaly) -> int | None:
 def _onset(facts: Facts, check: str, clause: str, time: int, group: str) -> Onset:
     groups = facts.history.meta.groups
     group = group or (next(iter(groups)) if len(groups) == 1 else "")
-    proven = sorted((one for one in facts.windows if one.is_injection_proven), key=lambda one: one.inject_begin)
+    proven = sorted((one for one in facts.faults if one.is_injection_proven), key=lambda one: one.inject_begin)
     begun = [one for one in reversed(proven) if one.inject_begin <= time]
     fault = max(begun, key=lambda one: _last_change(one, time), default=None)
     next_fault = next((one for one in proven if one.inject_begin > time), None)

@@ -137,7 +137,7 @@ def _period_of_route(facts: Facts, wrong: Route, group: str, fault_id: str | Non
     begin = min(one.time for one in alike if before is None or one.time > before)
     end = min((one.time for one in differing if one.time > wrong.time), default=alike[-1].time)
     changes = [takeover.time for takeover in takeovers(facts, group) if takeover.time <= wrong.time]
-    changes += [fault.inject_end for fault in facts.windows if fault.id == fault_id]
+    changes += [fault.inject_end for fault in facts.faults if fault.id == fault_id]
     changed = max(changes, default=0)
     clause = f"The wrong answers of {wrong.name_server} for {wrong.topic} began"
     well_until = before if changed < (before or 0) else None

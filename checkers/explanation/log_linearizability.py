@@ -287,7 +287,7 @@ class LogExamples:
         """Return the titles of the proven faults in a span of time. A permanent one counts only while it is done."""
         titles = (
             fault.title
-            for fault in self._facts.windows
+            for fault in self._facts.faults
             if fault.is_injection_proven and fault.inject_begin <= end_ns
             if begin_ns <= (fault.inject_end if fault.permanent and not fault.heal_seen else fault.heal_end)
         )

@@ -33,7 +33,7 @@ def _promise_with_fewest_copies(facts: Facts) -> str:
     answer = meta.words.an_acknowledgement
     if len(meta.groups) > 1:
         answer += f" from {joined([one.group for one in weaker if one.copies == weakest.copies])}"
-    step = next((window for window in facts.windows if window.id == weakest.fault), None)
+    step = next((fault for fault in facts.faults if fault.id == weakest.fault), None)
     cause = f" ({step.phrase})" if step else ""
     copies = "one copy" if weakest.copies == 1 else f"{weakest.copies} copies"
     sentences = [f"From {weakest.since_s:.1f} s on{cause}, {answer} means only {copies}"]

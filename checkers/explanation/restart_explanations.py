@@ -9,7 +9,7 @@ from checkers.explanation.losses.loss_faults import blames
 from checkers.facts.facts import Facts
 from checkers.facts.faults.crash_outcomes import crash_outcomes, excuse_text, vanished_text
 from checkers.facts.faults.crashes import Missing, recorded_repairs
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.restarts import FAILED_START, FailedStart, Roll, failed_starts, recorded_values, rolls
 from checkers.facts.leaders.lost_leaders import LOST_LEADER, LostLeader, Obstacle
 from checkers.results.reasons import Sentence, SentenceKind
@@ -59,12 +59,12 @@ def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:
     alike = [other.node for other in others if other.line == first.line]
     texts = [first.sentence, first.quotation, f"{joined(alike)} did not come back either." if alike else ""]
     texts += [f"{other.sentence} {other.quotation}" for other in others if other.node not in alike]
-    window = next((window for window in facts.windows if window.id == first.fault and window.roll), None)
-    window = None if first.awaited else window
-    if window is not None and window.healed is Proof.TRUE:
+    fault = next((fault for fault in facts.faults if fault.id == first.fault and fault.roll), None)
+    fault = None if first.awaited else fault
+    if fault is not None and fault.healed is Proof.TRUE:
         before = f"with {first.previous}" if first.previous and not first.settings else "as it had run before"
         texts.append(f"The roll stopped there, and {first.node} started again {before}.")
-    elif window is not None:
+    elif fault is not None:
         texts.append("The roll stopped there.")
     return [text for text in texts if text]
 
@@ -109,7 +109,7 @@ def _impatience_texts(facts: Facts, roll: Roll) -> Iterator[str]:
     """Yield how soon a step followed the one before it, if a loss is blamed on one of the two."""
     rows = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     blamed = {fault for blame in blames(facts, rows) if blame.is_proven for fault in blame.faults}
-    steps = [window for window in facts.windows if window.id in roll.steps and window.targets]
+    steps = [step for step in facts.faults if step.id in roll.steps and step.targets]
     pairs = [(earlier, later) for earlier, later in pairwise(steps) if later.id in blamed]
     for earlier, later in (pairs or [pair for pair in pairwise(steps) if pair[0].id in blamed])[:1]:
         gap_s = max(0, later.inject_begin - earlier.heal_end) / 1e9

@@ -44,7 +44,7 @@ def changes_for_risk(facts: Facts, records: Sequence[Record]) -> list[RunChange 
     """Return a change for each gap that the faults of a run have; None for one that no change of a value closes."""
     meta = facts.history.meta
     gap_by_fault = {fault: risk.gap for fault, risk in fault_risks(facts).items()} | recorded_gaps(records)
-    idle_cuts = [fault for fault in facts.windows if gap_by_fault.get(fault.id) is RiskGap.NOTHING_UNSYNCED]
+    idle_cuts = [fault for fault in facts.faults if gap_by_fault.get(fault.id) is RiskGap.NOTHING_UNSYNCED]
     later_cuts = _later_cuts(facts, idle_cuts[0]) if idle_cuts else None
     if not meta.traits.sends_messages:
         return [later_cuts]
@@ -66,7 +66,7 @@ def changes_for_risk(facts: Facts, records: Sequence[Record]) -> list[RunChange 
 
 def _later_cuts(facts: Facts, cut: RecordedFault) -> RunChange:
     """Return the change that draws further power cuts like this one, which begin once the present faults are over."""
-    steps = (*facts.windows, *facts.idle.steps)
+    steps = (*facts.faults, *facts.idle.steps)
     ends = (step.heal_end if step.heal_seen else step.inject_end for step in steps)
     over_s = (min(max(ends), facts.span.load_end) - facts.span.load_begin) / 1e9
     time_limit_s = max((over_s + SETTLING_S) / QUIET_SHARE, (facts.history.meta.time_limit_ns or 0) / 1e9)

@@ -57,7 +57,7 @@ def scene_of(facts: Facts, traces: Sequence[LossTrace], onsets: Sequence[Onset],
     affected = {node for trace in traces for node in trace.nodes}
     affected |= {onset.leader.node for onset in onsets if onset.leader}
     affected |= {node for onset in onsets if onset.fault for node in onset.fault.targets}
-    first_fault = min((fault.disturbs_from for fault in facts.cluster_windows), default=facts.span.end)
+    first_fault = min((fault.disturbs_from for fault in facts.cluster_faults), default=facts.span.end)
     calm_until = min(first_fault, *(trace.first_sent for trace in traces), *(onset.time for onset in onsets))
     return Scene(
         onsets=periods,
@@ -65,7 +65,7 @@ def scene_of(facts: Facts, traces: Sequence[LossTrace], onsets: Sequence[Onset],
         clients=clients,
         load_begin=facts.span.load_begin,
         calm_until=max(calm_until, facts.span.load_begin + RESOLUTION_NS),  # even if the very first message is lost
-        healed_at=max((fault.heal_end for fault in facts.windows), default=0),
+        healed_at=max((fault.heal_end for fault in facts.faults), default=0),
         gave_up_at=facts.restart.hangs[0].time if facts.restart else None,
     )
 

@@ -39,9 +39,9 @@ def _standstill_text(facts: Facts, standstill: Mapping[str, Any]) -> str:
     until = "to the end of the load" if standstill["seconds"][1] is None else f"to {standstill['to']:.1f} s"
     if standstill.get("passed_over"):
         return f"Consumers handled nothing of one queue from {begin:.1f} s {until}, but went on with others."
-    is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
+    is_first = all(begin * 1e9 < fault.inject_begin for fault in facts.faults)
     cause = "before any fault" if is_first else "with no fault"
-    ending = f"; that began {cause}." if facts.windows else "."
+    ending = f"; that began {cause}." if facts.faults else "."
     return f"Consumers stalled from {begin:.1f} s {until} while messages waited{ending}"
 
 

@@ -24,7 +24,7 @@ def has_only_delays(facts: Facts) -> bool:
     return all(
         fault.has_only(Effect.DEGRADES_NETWORK)
         or (fault.has_only(Effect.CUTS_NETWORK) and fault.cut is not None and all(map(clients.intersection, fault.cut)))
-        for fault in facts.windows
+        for fault in facts.faults
     )
 
 
@@ -50,9 +50,9 @@ def late_requests_text(facts: Facts, records: Sequence[Record]) -> str:
 
 def _given_up_count(facts: Facts) -> int:
     """Return how many held connections their clients have closed with a request in them."""
-    healings = (fault.evidence.get("heal") for fault in facts.windows)
+    healings = (fault.evidence.get("heal") for fault in facts.faults)
     return sum(int(healing.get("abandoned", 0)) for healing in healings if isinstance(healing, Mapping))
 
 
 def _has_cut_with_linux_tcp(facts: Facts) -> bool:
-    return facts.history.meta.tcp == "linux" and any(fault.has(Effect.CUTS_NETWORK) for fault in facts.windows)
+    return facts.history.meta.tcp == "linux" and any(fault.has(Effect.CUTS_NETWORK) for fault in facts.faults)

@@ -18,7 +18,7 @@ from checkers.facts.causes.cleanup import possible_cleanup
 from checkers.facts.drain import split_queue, unhealed
 from checkers.facts.facts import Facts
 from checkers.facts.faults.commands import failure_text
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import recorded_values, rolls
 from checkers.facts.faults.user_faults import user_fault_failure, user_fault_failures
@@ -128,38 +128,38 @@ _MOMENT_MISSED: Final = "MomentMissedError"
 _NO_END: Final = ("Nothing confirms that ", " was over at the end. A valid run needs a proven healing.")
 
 
-def _injection_doubt(facts: Facts, window: RecordedFault) -> tuple[str, str]:
+def _injection_doubt(facts: Facts, fault: RecordedFault) -> tuple[str, str]:
     """Return the texts before and after the name of a fault that is not proven to have had an effect."""
-    evidence = window.evidence.get("inject")
+    evidence = fault.evidence.get("inject")
     is_simulated = facts.history.meta.simulated
-    if window.is_injection_proven:
+    if fault.is_injection_proven:
         return "", " hit nothing. Choose a target that exists at that time."
-    if window.injected is not Proof.FALSE:
-        if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
+    if fault.injected is not Proof.FALSE:
+        if not fault.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
             return "The fault ", f" did not take effect: {reason}."
         remedy = "Run it on a real cluster." if is_simulated else "`lab doctor` says what this machine lacks."
         return "Nothing confirms that ", f" had an effect. {remedy}"
-    if window.is_command:
-        return "The ", failure_text(window)
-    if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
-        is_missed = _has_missed_moment(window)
+    if fault.is_command:
+        return "The ", failure_text(fault)
+    if not fault.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
+        is_missed = _has_missed_moment(fault)
         remedy = "Add a fault that causes this moment." if is_missed else "Remove that cause, and repeat the run."
         return "", f" could not be injected: {reason}. {remedy}"
     doctor = "" if is_simulated else "; see `lab doctor`"
     return "", f" had no effect, as probes show. Repeat the run{doctor}."
 
 
-def _has_missed_moment(window: RecordedFault) -> bool:
-    evidence = window.evidence.get("inject")
+def _has_missed_moment(fault: RecordedFault) -> bool:
+    evidence = fault.evidence.get("inject")
     return isinstance(evidence, Mapping) and evidence.get("error") == _MOMENT_MISSED
 
 
-def _injection_change(facts: Facts, window: RecordedFault) -> RunChange | None:
+def _injection_change(facts: Facts, fault: RecordedFault) -> RunChange | None:
     """Return the change with which a fault that is not proven to have had an effect gets one."""
     meta = facts.history.meta
-    if _has_missed_moment(window) and (cause := meta.missing_causes.get(window.id)):
+    if _has_missed_moment(fault) and (cause := meta.missing_causes.get(fault.id)):
         return RunChange(added_faults=(cause,))
-    is_unsupported = not window.is_injection_proven and window.injected is not Proof.FALSE
+    is_unsupported = not fault.is_injection_proven and fault.injected is not Proof.FALSE
     return RunChange(needs_real_cluster=True) if is_unsupported and meta.simulated else None
 
 
@@ -167,19 +167,19 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[Advised | str]:
     """Yield faults that are not proven to have had an effect: the cluster cannot be said to have survived them."""
     doubts: dict[tuple[tuple[str, str], str], list[str]] = {}
     changes: dict[tuple[tuple[str, str], str], RunChange | None] = {}
-    yield from user_fault_failures(facts.windows)
-    other_steps = [step for step in (*facts.windows, *facts.idle.steps) if not user_fault_failure(step)]
-    for window in other_steps:
-        if not window.is_injection_proven or not window.has_hit:
-            key = (_injection_doubt(facts, window), window.phrase)
-            doubts.setdefault(key, []).append(at(window.inject_begin))
-            changes[key] = _injection_change(facts, window)
-        elif window.no_effect and not facts.history.meta.skip_missed:
-            doubt = ("", f" tested nothing: {window.no_effect}.")
-            doubts.setdefault((doubt, window.phrase), []).append(at(window.inject_begin))
-    for window in unhealed(other_steps, facts.drain.excluded):
-        if window.is_injection_proven:
-            doubts.setdefault((_NO_END, window.phrase), []).append(at(window.inject_begin))
+    yield from user_fault_failures(facts.faults)
+    other_steps = [step for step in (*facts.faults, *facts.idle.steps) if not user_fault_failure(step)]
+    for fault in other_steps:
+        if not fault.is_injection_proven or not fault.has_hit:
+            key = (_injection_doubt(facts, fault), fault.phrase)
+            doubts.setdefault(key, []).append(at(fault.inject_begin))
+            changes[key] = _injection_change(facts, fault)
+        elif fault.no_effect and not facts.history.meta.skip_missed:
+            doubt = ("", f" tested nothing: {fault.no_effect}.")
+            doubts.setdefault((doubt, fault.phrase), []).append(at(fault.inject_begin))
+    for fault in unhealed(other_steps, facts.drain.excluded):
+        if fault.is_injection_proven:
+            doubts.setdefault((_NO_END, fault.phrase), []).append(at(fault.inject_begin))
     for ((before, after), phrase), times in doubts.items():
         has_article = phrase.startswith("the ") and before in ("", "The fault ")
         subject = f"The {phrase.removeprefix('the ')}" if has_article else f"{before}{phrase}"
@@ -190,8 +190,8 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[Advised | str]:
     if not all(roll.is_complete or roll.skipped for roll in ended):
         return  # that is why later faults did not come
     for kind, expected in sorted(facts.history.meta.expected_faults.items()):
-        steps = (*facts.windows, *facts.idle.steps)
-        count = sum(1 for window in steps if kind in (window.kind, window.family) and not window.roll)
+        steps = (*facts.faults, *facts.idle.steps)
+        count = sum(1 for fault in steps if kind in (fault.kind, fault.family) and not fault.roll)
         count += sum(roll.kind == kind for roll in ended)
         if count < expected and not _has_ended_early(facts):
             text = f"The plan has {expected} × {kind}, of which {count or 'none'} occurred. Raise --time-limit."
@@ -245,7 +245,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Advised | str]:
             text = "No consumer shows that the messages were kept until then. Add consumers, or remove the limit."
             yield Advised(text, RunChange(settings={"load.consumers": "1"}))
     elif trimmed:
-        why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0]).group))
+        why = possible_cleanup(facts.history, facts.faults, facts.observed.of_group(split_queue(trimmed[0]).group))
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}{why and f', since {why}'}."
     if short:
         name, last_read, acknowledged = short[0]

@@ -102,7 +102,7 @@ def _call_gate_reason(facts: Facts, gate: Gate) -> Advised:
     name, _, scope = str(gate["gate"]).partition(" ")
     counted = CALL_GATES[name]
     span = (0, facts.span.load_end)
-    if fault := next((window for window in facts.windows if window.id == scope), None):
+    if fault := next((step for step in facts.faults if step.id == scope), None):
         counted += f" {fault.phrase} ({at(fault.inject_begin)})"
         span = (fault.inject_end, fault.heal_begin)
     elif name == "warm_send_ok":
@@ -130,10 +130,10 @@ def _advice(facts: Facts, gate: Gate) -> _Advice:
     if BoundDoubts(facts).kill_text(warm_up_end(facts) if name == "warm_send_ok" else span.load_end):
         return _Advice("", _MORE_MEMORY)
     if facts.history.meta.traits.from_programs:  # `lab try` has neither --rate nor --clients
-        is_before_fault = name == "warm_send_ok" and facts.windows
+        is_before_fault = name == "warm_send_ok" and facts.faults
         return _Advice("", _LATER_FAULT if is_before_fault else "Let the programs send more, or longer.")
     if name == "attempts_per_fault":
-        return _fault_advice(facts, waits, next(window for window in facts.windows if window.id == scope), gate)
+        return _fault_advice(facts, waits, next(fault for fault in facts.faults if fault.id == scope), gate)
     if name == "recovered_send_ok":
         return _recovery_advice(facts, scope, required)
     is_warm_up = name == "warm_send_ok"
@@ -165,14 +165,14 @@ def _recovery_advice(facts: Facts, group: str, required: float) -> _Advice:
     return _Advice(outcome, _LONGER_RUN, longer_load(facts, MARGIN, further_s=sending_s))
 
 
-def _fault_advice(facts: Facts, waits: ClientWaits, window: RecordedFault, gate: Gate) -> _Advice:
+def _fault_advice(facts: Facts, waits: ClientWaits, fault: RecordedFault, gate: Gate) -> _Advice:
     """Return the advice for too few attempts during a fault."""
-    begin, end = waits.loaded_span(window)
+    begin, end = waits.loaded_span(fault)
     rate = facts.history.meta.rate or waits.rate
     were_due = rate * (end - begin) / SECOND >= gate["required"]
     if were_due and waits.busy_share((begin, end)) >= BUSY:
         return _more_clients(waits, gate)
-    if not were_due and window.heal_begin >= facts.span.load_end:
+    if not were_due and fault.heal_begin >= facts.span.load_end:
         longer = longer_load(facts, 1, further_s=MARGIN * gate["required"] / max(rate, 1))
         remedy = "Begin the fault earlier, or raise --time-limit."
         return _Advice(f"The load ended at {at(waits.load_end)}.", remedy, longer)
@@ -282,8 +282,8 @@ def _unanswered_advice(facts: Facts, gate: Gate, rows: Int) -> Advised:
     events = facts.history.events
     begun = events.time[rows]
     recovering = np.zeros(len(rows), dtype=bool)
-    for window in facts.windows:
-        healed = window.inject_end if window.permanent else window.heal_end
+    for fault in facts.faults:
+        healed = fault.inject_end if fault.permanent else fault.heal_end
         recovering |= (begun > healed) & (begun - healed <= meta.progress.grace_s * SECOND)
     waited = events.time[events.partner[rows]] - begun
     if np.count_nonzero(recovering) > len(rows) / 2 and not groups_without_service(facts):

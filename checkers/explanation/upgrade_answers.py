@@ -30,9 +30,9 @@ def ways_of(facts: Facts, records: Sequence[Record], valid: Validity) -> tuple[W
     changes = [roll for roll in rolls(facts.history) if roll.version and roll.steps]
     if not changes:
         return ()
-    begins = [min((w.inject_begin for w in facts.windows if w.id in roll.steps), default=roll.time) for roll in changes]
+    begins = [min((w.inject_begin for w in facts.faults if w.id in roll.steps), default=roll.time) for roll in changes]
     ended = {roll.id for roll in rolls(facts.history)}
-    unended = [window.inject_begin for window in facts.windows if window.roll and window.roll not in ended]
+    unended = [fault.inject_begin for fault in facts.faults if fault.roll and fault.roll not in ended]
     problems = list(_problems(facts, records)) if valid is not Validity.VALID else []
     ways: list[Way] = []
     for number, roll in enumerate(changes):
@@ -71,9 +71,9 @@ def way_texts(facts: Facts, ways: Sequence[Way]) -> list[str]:
 def limit_texts(facts: Facts, ways: Sequence[Way]) -> Iterator[str]:
     """Yield the step that rules out a rollback, and what a valid answer does not show."""
     final_step = next((roll.final_step for roll in rolls(facts.history) if roll.final_step), "")
-    finalized = [w for w in facts.windows if w.has(Effect.FINALIZES_UPGRADE) and w.is_injection_proven]
-    for window in finalized:
-        yield f"The upgrade was finalized at {at(window.inject_begin)}: the lab {window.done}."
+    finalized = [w for w in facts.faults if w.has(Effect.FINALIZES_UPGRADE) and w.is_injection_proven]
+    for fault in finalized:
+        yield f"The upgrade was finalized at {at(fault.inject_begin)}: the lab {fault.done}."
     if final_step and not finalized:
         yield f"{capitalized(final_step)} rules out a rollback, and was not tried. The fault finalize tests it."
     if ways and all(way.verdict == Validity.VALID.word for way in ways):
@@ -86,7 +86,7 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
     yield from _losses(facts)
     lost_messages = LostMessages(facts)
     stopped = [roll for roll in rolls(facts.history) if not roll.is_complete]
-    steps = (window.inject_begin for window in facts.windows if stopped and window.id in stopped[0].steps)
+    steps = (fault.inject_begin for fault in facts.faults if stopped and fault.id in stopped[0].steps)
     # A roll begins on a healthy cluster. If it stops, what is wrong at the end or at no certain time follows from it.
     vague = (min(steps, default=0), int(NEVER)) if stopped and stopped[0].patient else ANY_TIME
     for record in (record for record in records if record.valid is not Validity.VALID):
@@ -107,10 +107,10 @@ def _losses(facts: Facts) -> Iterator[tuple[Span, bool]]:
     """A lost message was lost by the faults that are proven to have cost it, or else at any time after its send."""
     history = facts.history
     rows = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
-    windows = {window.id: window for window in facts.windows}
+    all_faults = {step.id: step for step in facts.faults}
     spans = set()
     for row, blame in zip(rows.tolist(), blames(facts, rows), strict=True):
-        faults = [windows[fault] for fault in blame.faults if blame.is_proven and fault in windows]
+        faults = [all_faults[fault] for fault in blame.faults if blame.is_proven and fault in all_faults]
         sent = history.time_of(int(history.sends.invoked[row]))
         begins = [fault.inject_begin for fault in faults]
         spans.add((min(begins), max(begins)) if faults else (sent, int(NEVER) - 1))

@@ -279,5 +279,5 @@ def fault_intervals(facts: Facts) -> list[FaultInterval]:
             start_s=seconds(fault.inject_begin),
             end_s=seconds(fault.heal_end) if fault.heal_seen and not fault.permanent else None,
         )
-        for fault in facts.windows
+        for fault in facts.faults
     ]

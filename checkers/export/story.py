@@ -149,7 +149,7 @@ def _fault_steps(
 ) -> Iterator[_Step]:
     """Yield the faults that were active during a request, and the `causes` of its loss, which are given as ids.
     The `unrelated` ones are left out."""
-    for fault in (window for window in facts.windows if window.id not in unrelated):
+    for fault in (step for step in facts.faults if step.id not in unrelated):
         start_s = seconds(fault.inject_begin)
         end_s = seconds(fault.inject_end if fault.permanent else fault.heal_end)
         if fault.id in causes or (start_s <= (row.answered_s or row.sent_s) and row.sent_s <= end_s):

@@ -202,20 +202,20 @@ def excluded_nodes(history: History) -> frozenset[str]:
     return frozenset(names)
 
 
-def unhealed(windows: Sequence[RecordedFault], excluded: frozenset[str]) -> list[RecordedFault]:
+def unhealed(faults: Sequence[RecordedFault], excluded: frozenset[str]) -> list[RecordedFault]:
     """Return the faults whose healing is not proven, except those that hit only destroyed (`excluded`) nodes."""
-    return [fault for fault in windows if not fault.is_healing_proven and not fault.gone_with(excluded)]
+    return [fault for fault in faults if not fault.is_healing_proven and not fault.gone_with(excluded)]
 
 
 def judge_drain(
-    history: History, windows: Sequence[RecordedFault], load_end: int = 0, gone_from: Int | None = None
+    history: History, faults: Sequence[RecordedFault], load_end: int = 0, gone_from: Int | None = None
 ) -> Drain:
     """Evaluate the drain, in which the lab sends an end marker (sentinel) to each queue and reads the queue twice.
 
     The result has for each queue what was read, and either that a missing message is proven lost (`decided`) or the
     reasons why not (`doubts`). `gone_from` has for each value the time from which retention may have removed it.
     """
-    evidence = _collect_evidence(history, windows, load_end)
+    evidence = _collect_evidence(history, faults, load_end)
     queues = [_evaluate_final_read(history, number, evidence, gone_from) for number in range(len(history.queues))]
     return _combine_queues(queues, evidence)
 

@@ -13,7 +13,7 @@ from checkers.facts.causes.cleanup import possible_cleanup
 from checkers.facts.causes.retention import Retention, judge_retention
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes
 from checkers.facts.fates import fates_of
-from checkers.facts.faults.fault_windows import Phases, phases, windows
+from checkers.facts.faults.nemesis_events import Phases, phases, recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import recorded_hangs
 from checkers.facts.faults.user_faults import with_observed_effects
@@ -26,7 +26,7 @@ from checkers.facts.queues.subscriptions import named_queues
 from checkers.facts.replica_dumps import load_replicas
 from checkers.facts.run_facts import Facts as Facts
 from checkers.facts.run_facts import Lost, lost_sends
-from checkers.facts.service.client_absences import cluster_faults
+from checkers.facts.service.client_absences import without_client_faults
 from checkers.facts.service.hangs import facts_with_restart, history_before
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import OK, History, Int, Mask
@@ -141,7 +141,7 @@ def _derive_facts(history: History, dumps: Path | None, model: Any) -> Facts:
     what retention has removed, and from those the fate of each message."""
     span = phases(history)
     observed = observe(history)
-    faults = with_observed_effects(history, observed, windows(history, span))
+    faults = with_observed_effects(history, observed, recorded_faults(history, span))
     raw_drain, logs, retention = _judge_final_read(history, faults, span)
     replicas = load_replicas(history, dumps)
     sends = history.sends
@@ -157,7 +157,7 @@ def _derive_facts(history: History, dumps: Path | None, model: Any) -> Facts:
     return Facts(
         history=history,
         span=span,
-        windows=faults,
+        faults=faults,
         # Only the missing messages show in which queues retention may hide a loss.
         drain=_distrust_queues_where_retention_hides_loss(history, drain, retention, queue_of_send, lost),
         logs=logs,
@@ -182,7 +182,7 @@ def _judge_final_read(
     load_end = span.load_end if "load-end" in span.seen else 0  # 0: not recorded
     # If users' own programs made the load, the lab's readings of their topics stand in for the final read.
     drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
-    logs = queue_logs(history, cluster_faults(history, faults), drain)
+    logs = queue_logs(history, without_client_faults(history, faults), drain)
     retention = judge_retention(history, faults, drain, logs)
     # Each queue is read twice. If the results differ and there are retention limits, compare them again without the
     # messages that may have expired, which are known only now.

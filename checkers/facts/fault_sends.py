@@ -44,10 +44,10 @@ class FaultSends(msgspec.Struct, frozen=True, kw_only=True):
 
 def fault_sends(facts: Facts) -> dict[str, FaultSends]:
     """Return by fault id how many sends began, were acknowledged or were held up before and during each fault."""
-    if not facts.windows:
+    if not facts.faults:
         return {}
     counter = _SendCounter(facts)
-    return {fault.id: counter.of(fault) for fault in facts.windows}
+    return {fault.id: counter.of(fault) for fault in facts.faults}
 
 
 def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
@@ -56,8 +56,8 @@ def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
     A risk window is the time just before a fault in which the lab blocks replication or fsync, to see whether
     acknowledgements wait for it.
     """
-    # `facts.windows` lists the run's faults.
-    faults_with_window = [(fault, window) for fault in facts.windows if (window := _proven_risk_window(facts, fault))]
+    # `facts.faults` lists the run's faults.
+    faults_with_window = [(fault, window) for fault in facts.faults if (window := _proven_risk_window(facts, fault))]
     if not faults_with_window:
         return {}
     counter = _SendCounter(facts)

@@ -30,7 +30,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.facts.faults.fault_windows import Phases, idle_steps
+from checkers.facts.faults.nemesis_events import Phases, idle_steps
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.columns import NEVER, History, Int, Mask
 

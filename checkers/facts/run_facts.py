@@ -9,7 +9,7 @@ from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.causes.retention import Retention
 from checkers.facts.drain import Drain, promises, queue_scopes, split_queue
 from checkers.facts.fates import LOST_FATES, Fate
-from checkers.facts.faults.fault_windows import Phases
+from checkers.facts.faults.nemesis_events import Phases
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import Hang
 from checkers.facts.idle_time import IdleTime, idle_time
@@ -17,7 +17,7 @@ from checkers.facts.node_answers import NodeAnswers
 from checkers.facts.observations import Observed
 from checkers.facts.queues.queue_logs import QueueLogs
 from checkers.facts.replica_dumps import Replicas
-from checkers.facts.service.client_absences import cluster_faults
+from checkers.facts.service.client_absences import without_client_faults
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 
@@ -88,7 +88,7 @@ class Facts:
 
     history: History
     span: Phases
-    windows: tuple[RecordedFault, ...]
+    faults: tuple[RecordedFault, ...]
     drain: Drain
     logs: QueueLogs
     replicas: Replicas
@@ -106,13 +106,13 @@ class Facts:
     excuses_stalls: bool = True  # whether the rules about time leave out the machine's recorded stalls
     suspected_pauses: tuple[tuple[int, int], ...] = ()  # of the machine; they doubt, and excuse nothing
     answers: NodeAnswers = field(init=False)
-    cluster_windows: tuple[RecordedFault, ...] = field(init=False)  # without the faults that only take clients away
+    cluster_faults: tuple[RecordedFault, ...] = field(init=False)  # without the faults that only take clients away
     idle: IdleTime = field(init=False)
 
     def __post_init__(self) -> None:
         """Derive the fields that follow from the given ones. The class is frozen, so they are set through `object`."""
         object.__setattr__(self, "answers", NodeAnswers(self.history, self.observed))
-        object.__setattr__(self, "cluster_windows", cluster_faults(self.history, self.windows))
+        object.__setattr__(self, "cluster_faults", without_client_faults(self.history, self.faults))
         object.__setattr__(self, "idle", idle_time(self.history, self.span))
 
     @property

@@ -8,7 +8,7 @@ from typing import Annotated, Final
 import msgspec
 
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import windows
+from checkers.facts.faults.nemesis_events import recorded_faults
 from checkers.facts.run_phases import phases
 from checkers.history.columns import History
 from checkers.node_logs.line_times import WrongClock
@@ -49,7 +49,7 @@ def start_of(history: History, folder: Path | None) -> Start | None:
 
 def _wrong_clocks(history: History) -> Iterator[WrongClock]:
     """Yield what the faults did to each node's clock, as far as their proofs tell."""
-    for fault in windows(history, phases(history)):
+    for fault in recorded_faults(history, phases(history)):
         for node in fault.targets if fault.has(Effect.SHIFTS_CLOCK) else ():
             try:
                 proof = msgspec.convert(fault.evidence["inject"][node], _ClockProof)

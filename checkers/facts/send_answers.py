@@ -52,8 +52,8 @@ def groups_without_promises(facts: Facts) -> list[str]:
 def _groups_with_early_weak_answers(facts: Facts) -> list[str]:
     """Return the groups that answered a send with a weak status, such as SLAVE_NOT_AVAILABLE, before any fault."""
     is_counted = facts.weak
-    if facts.windows:
-        first_fault = min(fault.inject_begin for fault in facts.windows)
+    if facts.faults:
+        first_fault = min(fault.inject_begin for fault in facts.faults)
         answered_at = facts.history.events.time[np.maximum(facts.history.sends.returned, 0)]
         is_counted = is_counted & (answered_at < first_fault)
     queues = np.unique(facts.send_queue[is_counted]).tolist()

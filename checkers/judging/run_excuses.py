@@ -17,7 +17,7 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.rivals import faults_in_reach
 from checkers.facts.machine.stalls import recorded_stalls
 from checkers.facts.queues.queue_logs import queue_logs
-from checkers.facts.service.client_absences import cluster_faults
+from checkers.facts.service.client_absences import without_client_faults
 from checkers.facts.service.hangs import history_before
 from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.results.verdict import Record, Severity, Validity
@@ -35,7 +35,7 @@ def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Recor
     commands, unless its purpose is to verify that every step of the plan ran.
     """
     record = check(facts)
-    commands = [step for step in facts.windows if step.is_command]  # `windows` has the faults and the commands
+    commands = [step for step in facts.faults if step.is_command]  # `faults` has the faults and the commands
     if commands and record.valid is Validity.VALID and record.checker not in _CHECKS_NEEDING_ALL_STEPS:
         return _recheck_without_commands(check, facts, commands, passed=record)
     return record
@@ -91,13 +91,15 @@ def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> 
 def _with_commands(facts: Facts, commands: Sequence[RecordedFault]) -> Facts:
     """Copy a run's facts for rerunning a check, with only these operators' `commands` counted as faults.
 
-    `facts.windows` lists both real faults and commands. All real faults stay.
+    `facts.faults` lists both real faults and commands. All real faults stay.
     """
-    faults = [window for window in facts.windows if not window.is_command]
-    windows = tuple(sorted((*faults, *commands), key=lambda window: window.inject_begin))
+    faults = [fault for fault in facts.faults if not fault.is_command]
+    all_faults = tuple(sorted((*faults, *commands), key=lambda fault: fault.inject_begin))
     # What the queues' logs must guarantee depends on the faults, so they are rebuilt. Known topic recreations stay.
-    logs = queue_logs(facts.history, cluster_faults(facts.history, windows), facts.drain, facts.logs.recreations)
-    return replace(facts, windows=windows, logs=logs)
+    logs = queue_logs(
+        facts.history, without_client_faults(facts.history, all_faults), facts.drain, facts.logs.recreations
+    )
+    return replace(facts, faults=all_faults, logs=logs)
 
 
 def _blame_commands(facts: Facts, failed: Record, commands: Sequence[RecordedFault], evidence: Sequence[int]) -> Excuse:
@@ -133,7 +135,7 @@ def _fault_ids_around(facts: Facts, times: Sequence[int]) -> tuple[str, ...]:
     """Return the ids of the cluster's faults that can have caused events at these times."""
     if not times:
         return ()
-    return tuple(fault.id for fault in faults_in_reach(facts.cluster_windows, begin=min(times), end=max(times)))
+    return tuple(fault.id for fault in faults_in_reach(facts.cluster_faults, begin=min(times), end=max(times)))
 
 
 def _worst_finding(facts: Facts, failed: Record) -> tuple[str, list[int]]:

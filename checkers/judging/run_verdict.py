@@ -22,7 +22,7 @@ from checkers.explanation.service_explanations import service_remarks
 from checkers.facts.facts import Facts, differences_of
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.faults.fault_risks import fault_risks
-from checkers.facts.faults.fault_windows import phases
+from checkers.facts.faults.nemesis_events import phases
 from checkers.facts.faults.user_faults import user_fault_failures
 from checkers.facts.leaders.leaderships import failovers_s, faults_of_leaders
 from checkers.facts.queues.backlogs import backlogs
@@ -117,7 +117,7 @@ def verdict_of(
         valid = max(valid, Validity.UNKNOWN)
     is_history_broken = is_broken(history)
     is_unreliable = is_history_broken or bool(programs.shared_topic or odd_settings(history))
-    if valid is Validity.INVALID and user_fault_failures(facts.windows) and not _has_loss(facts, records):
+    if valid is Validity.INVALID and user_fault_failures(facts.faults) and not _has_loss(facts, records):
         is_unreliable = True  # the user's code may have left a node broken
     if is_history_broken or programs.shared_topic or (is_unreliable and not _has_loss(facts, records)):
         valid = Validity.UNKNOWN
@@ -266,7 +266,7 @@ def _why(
         soundness = _record_of(records, CheckCode.HISTORY_SOUND)
         detail = f": {soundness.reasons[0]}" if soundness is not None and soundness.reasons else ""
         reasons.append(f"the history is broken, so nothing it shows can be relied on{detail}")
-    reasons.extend(user_fault_failures(facts.windows) if valid is Validity.UNKNOWN else ())
+    reasons.extend(user_fault_failures(facts.faults) if valid is Validity.UNKNOWN else ())
     odd = [Sentence(SentenceKind.ODD_SETTING, text) for text in odd_settings(facts.history)]
     survival = _survival(_record_of(records, CheckCode.ACKNOWLEDGED_SURVIVE), valid, facts.history.meta.observed_words)
     reasons.extend([*survival, *odd] if valid is Validity.INVALID else [*odd, *survival])
@@ -326,32 +326,32 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
     from_followers = follower_reads(facts)
     return [
         FaultRow(
-            id=window.id,
-            kind=window.kind,
-            title=window.title,
-            asked=window.asked,
-            targets=window.targets,
-            done=window.done,
-            injection=Period(window.inject_begin / 1e9, window.inject_end / 1e9),
-            healing=Period(window.heal_begin / 1e9, window.heal_end / 1e9),
-            is_healed=window.heal_seen,
-            is_permanent=window.permanent,
-            injection_proof=window.injected,
-            healing_proof=window.healed,
-            rto=service.get(window.id),
-            consumer_rto=consumers.get(window.id),
-            rpo=losses.get(window.id),
-            evidence=dict(window.evidence),
-            sends=msgspec.to_builtins(met[window.id]),
-            noticed=notices.get(window.id),
-            backlog=waiting.get(window.id),
-            failover_s=failovers.get(window.id),
-            hit_leader=window.id in of_leaders,
-            follower_reads=from_followers.get(window.id),
-            no_risk=gaps.get(window.id),
-            outcome=UNKNOWN_OUTCOME if window.has_unknown_outcome else None,
+            id=fault.id,
+            kind=fault.kind,
+            title=fault.title,
+            asked=fault.asked,
+            targets=fault.targets,
+            done=fault.done,
+            injection=Period(fault.inject_begin / 1e9, fault.inject_end / 1e9),
+            healing=Period(fault.heal_begin / 1e9, fault.heal_end / 1e9),
+            is_healed=fault.heal_seen,
+            is_permanent=fault.permanent,
+            injection_proof=fault.injected,
+            healing_proof=fault.healed,
+            rto=service.get(fault.id),
+            consumer_rto=consumers.get(fault.id),
+            rpo=losses.get(fault.id),
+            evidence=dict(fault.evidence),
+            sends=msgspec.to_builtins(met[fault.id]),
+            noticed=notices.get(fault.id),
+            backlog=waiting.get(fault.id),
+            failover_s=failovers.get(fault.id),
+            hit_leader=fault.id in of_leaders,
+            follower_reads=from_followers.get(fault.id),
+            no_risk=gaps.get(fault.id),
+            outcome=UNKNOWN_OUTCOME if fault.has_unknown_outcome else None,
         )
-        for window in facts.windows
+        for fault in facts.faults
     ]
 
 

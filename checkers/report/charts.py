@@ -95,13 +95,13 @@ class Canvas:
 def lanes(faults: Sequence[RecordedFault], end: float) -> list[list[RecordedFault]]:
     """Distribute faults over lanes in which they do not overlap: each goes into the first lane that is free."""
     result: list[list[RecordedFault]] = []
-    for window in faults:
+    for fault in faults:
         for lane in result:
-            if (lane[-1].heal_end / 1e9 if lane[-1].heal_seen else end) <= window.inject_begin / 1e9:
-                lane.append(window)
+            if (lane[-1].heal_end / 1e9 if lane[-1].heal_seen else end) <= fault.inject_begin / 1e9:
+                lane.append(fault)
                 break
         else:
-            result.append([window])
+            result.append([fault])
     return result
 
 
@@ -133,7 +133,7 @@ class _Axis:
 def timeline(series: Series) -> Markup:
     """Draw faults, throughput and latency of a run over one time axis."""
     axis = _Axis(series)
-    fault_lanes = lanes(series.windows, series.end)[:LANES_MAX]
+    fault_lanes = lanes(series.faults, series.end)[:LANES_MAX]
     head = 26 + LANE * len(fault_lanes) + (10 if fault_lanes else 0)
     top1 = head + 18
     top2 = top1 + PLOT + GAP
@@ -163,30 +163,30 @@ def _bands(
     canvas.text(LEFT, 16, "Faults" if fault_lanes else "No faults", "label")
     for number, lane in enumerate(fault_lanes):
         y = 26 + LANE * number
-        for window, following in zip(lane, [*lane[1:], None], strict=True):
-            end = window.heal_end / 1e9 if window.heal_seen else axis.series.end
-            x1 = axis.x(window.inject_begin / 1e9)
+        for fault, following in zip(lane, [*lane[1:], None], strict=True):
+            end = fault.heal_end / 1e9 if fault.heal_seen else axis.series.end
+            x1 = axis.x(fault.inject_begin / 1e9)
             x2 = axis.x(end)
-            proven = window.is_injection_proven and (window.is_healing_proven or window.permanent)
+            proven = fault.is_injection_proven and (fault.is_healing_proven or fault.permanent)
             tip = (
-                f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'}: "
-                f"{window.inject_begin / 1e9:.2f} s to " + (f"{end:.2f} s" if window.heal_seen else "the end")
+                f"{fault.kind} ({fault.id}) on {', '.join(fault.targets) or 'all'}: "
+                f"{fault.inject_begin / 1e9:.2f} s to " + (f"{end:.2f} s" if fault.heal_seen else "the end")
             )
             for top in (top1, top2):
-                if window.permanent and not window.heal_seen:
+                if fault.permanent and not fault.heal_seen:
                     # A permanent fault has no end: a line at its injection says more than a band up to the end.
-                    canvas.rect(x1, top, axis.x(window.inject_end / 1e9) - x1, PLOT, "band struck", tip)
+                    canvas.rect(x1, top, axis.x(fault.inject_end / 1e9) - x1, PLOT, "band struck", tip)
                     canvas.line(x1, top, x1, top + PLOT, "strike")
                 else:
                     canvas.rect(x1, top, x2 - x1, PLOT, "band", tip)
-            surely_from = axis.x(window.inject_end / 1e9)
-            surely_to = axis.x(window.heal_begin / 1e9 if window.heal_seen else end)
+            surely_from = axis.x(fault.inject_end / 1e9)
+            surely_to = axis.x(fault.heal_begin / 1e9 if fault.heal_seen else end)
             canvas.rect(x1, y, x2 - x1, LANE - 6, "fault" if proven else "fault unproven", tip, 3)
-            kind = "fault lasting" if window.permanent and not window.heal_seen else "fault sure"
+            kind = "fault lasting" if fault.permanent and not fault.heal_seen else "fault sure"
             canvas.rect(surely_from, y, surely_to - surely_from, LANE - 6, kind if proven else "fault unproven", tip, 3)
-            other_targets = [name for name in window.targets if name != window.asked]
+            other_targets = [name for name in fault.targets if name != fault.asked]
             more_text = "" if len(other_targets) <= 3 else f" +{len(other_targets) - 3}"
-            label = window.title + (f" · {', '.join(other_targets[:3])}{more_text}" if other_targets else "")
+            label = fault.title + (f" · {', '.join(other_targets[:3])}{more_text}" if other_targets else "")
             label += "" if proven else " · unproven"
             label_width = LETTER * len(label) + 10
             next_begin = axis.x(following.inject_begin / 1e9) if following is not None else WIDTH - RIGHT

@@ -130,12 +130,12 @@ def _unusual_lines(
     """
     quoted = [(line.first_s, line.node, line.text) for line in verdict.logged if line.first_s is not None]
     yield from ((time, node, clipped(text, LINE_CHARS)) for time, node, text in quoted)
-    if folder is None or start is None or not facts.windows:
+    if folder is None or start is None or not facts.faults:
         return
     folders = [path for path in sorted((folder / "nodes").glob("*")) if path.name in cluster.nodes]
     logs = {path.name: node_entries(path.name, log_files(path), folder, start) for path in folders}
     secrets = secrets_of_run(folder)
-    for entry in first_unusual_entries(logs, facts.windows[0].disturbs_from, facts.span.load_end):
+    for entry in first_unusual_entries(logs, facts.faults[0].disturbs_from, facts.span.load_end):
         if all(node != entry.node for _, node, _ in quoted):
             yield (entry.time or 0) / 1e9, entry.node, clipped(masked_text(entry.text, secrets), LINE_CHARS)
 
@@ -163,7 +163,7 @@ def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory, dro
     lost = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     lost_times: list[int] = np.sort(history.events.time[history.sends.returned[lost]]).tolist()
     causes = sorted(verdict.summary.causes, key=lambda cause: -cause.messages)
-    if faults := [window for window in facts.windows if causes and window.id in causes[0].faults]:
+    if faults := [step for step in facts.faults if causes and step.id in causes[0].faults]:
         return _worst_instant(cluster, faults, lost_times, facts.span.end)
     if lost_times:
         return lost_times[-1]
@@ -174,8 +174,8 @@ def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory, dro
     if violation := next((anomaly for anomaly in violations if anomaly.core or anomaly.ops), None):
         return history.time_of(max(violation.core or violation.ops))
     outages = {fault.id: (worst_recovery([fault.rto]) or (0.0, None))[0] for fault in verdict.fault_rows}
-    if facts.windows:
-        longest = max(facts.windows, key=lambda window: outages.get(window.id, 0.0))
+    if facts.faults:
+        longest = max(facts.faults, key=lambda step: outages.get(step.id, 0.0))
         return _worst_instant(cluster, [longest], lost_times, facts.span.end)
     return (facts.span.load_begin + facts.span.load_end) // 2
 
@@ -272,7 +272,7 @@ def _lost_just_before(facts: Facts, group: str, node: str, begin: int) -> Mask:
         np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends]), len(history.sends)
     )
     others = set(history.meta.groups[group].nodes) - {node}
-    if any(window.has(*TAKES_COPIES) and window.touches(others) for window in facts.windows):
+    if any(fault.has(*TAKES_COPIES) and fault.touches(others) for fault in facts.faults):
         return np.zeros(len(is_lost), dtype=bool)
     sent = history.events.time[history.sends.invoked]
     is_recent: Mask = (begin - CUTTING_NS <= sent) & (sent < begin)

@@ -19,18 +19,18 @@ def faults(facts: Facts) -> list[dict[str, Any]]:
     fault has no end (`to` is None)."""
     return [
         {
-            "id": clipped(window.id),
-            "title": clipped(window.title),
-            "targets": [clipped(name) for name in window.targets],
-            "on": ", ".join(map(clipped, window.targets)) or ("all" if window.is_injection_proven else "no known node"),
-            "from": _seconds(window.inject_begin),
-            "to": _seconds(window.heal_end) if window.heal_seen or not window.permanent else None,
-            "sure": [_seconds(window.inject_end), _seconds(window.heal_begin)],
-            "healed": window.heal_seen,
-            "cuts": bool(window.cut),
-            "proven": window.is_injection_proven and (window.is_healing_proven or window.permanent),
+            "id": clipped(fault.id),
+            "title": clipped(fault.title),
+            "targets": [clipped(name) for name in fault.targets],
+            "on": ", ".join(map(clipped, fault.targets)) or ("all" if fault.is_injection_proven else "no known node"),
+            "from": _seconds(fault.inject_begin),
+            "to": _seconds(fault.heal_end) if fault.heal_seen or not fault.permanent else None,
+            "sure": [_seconds(fault.inject_end), _seconds(fault.heal_begin)],
+            "healed": fault.heal_seen,
+            "cuts": bool(fault.cut),
+            "proven": fault.is_injection_proven and (fault.is_healing_proven or fault.permanent),
         }
-        for window in facts.windows
+        for fault in facts.faults
     ]
 
 

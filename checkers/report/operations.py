@@ -159,7 +159,7 @@ def _holders(facts: Facts) -> tuple[list[str], Int]:
 
 def _proven_causes(facts: Facts, rows: Int) -> list[int]:
     """Return the index of the last fault that the loss of each send in `rows` took, or -1 if none is proven."""
-    numbers = {window.id: number for number, window in enumerate(facts.windows)}
+    numbers = {fault.id: number for number, fault in enumerate(facts.faults)}
     try:
         return [numbers[blame.faults[-1]] if blame.is_proven else -1 for blame in blames(facts, rows)]
     except Exception:  # the verdict has a sentence about this crash, and the page must still show the loss

@@ -85,12 +85,12 @@ def _draw(facts: Facts, queue: int, around: int) -> Markup:
     def y(offset: int) -> float:
         return top + (offset - first) * ROW + ROW / 2
 
-    for window in facts.windows:
-        x1, x2 = (LEFT + min(t / 1e9, end) / end * (right - LEFT) for t in (window.inject_begin, window.heal_end))
-        if window.permanent and not window.heal_seen:
+    for fault in facts.faults:
+        x1, x2 = (LEFT + min(t / 1e9, end) / end * (right - LEFT) for t in (fault.inject_begin, fault.heal_end))
+        if fault.permanent and not fault.heal_seen:
             canvas.line(x1, top, x1, top + ROW * OFFSETS_SHOWN, "strike")
         else:
-            canvas.rect(x1, top, x2 - x1, ROW * OFFSETS_SHOWN, "band", window.title)
+            canvas.rect(x1, top, x2 - x1, ROW * OFFSETS_SHOWN, "band", fault.title)
     for offset in range(first, first + OFFSETS_SHOWN):
         canvas.line(LEFT, y(offset), WIDTH - RIGHT, y(offset), "grid")
         if offset % 5 == 0 or offset == around:

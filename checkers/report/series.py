@@ -6,7 +6,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.drain import promises
-from checkers.facts.faults.fault_windows import Phases, phases, windows
+from checkers.facts.faults.nemesis_events import Phases, phases, recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.idle_time import idle_time
 from checkers.facts.queues.group_deliveries import reads_of
@@ -35,7 +35,7 @@ class Series:
     p50: tuple[float | None, ...]
     p95: tuple[float | None, ...]
     worst: tuple[float | None, ...]
-    windows: tuple[RecordedFault, ...]
+    faults: tuple[RecordedFault, ...]
     load: tuple[float, float]
     lost: tuple[float, ...] = ()
     weaker: tuple[float, ...] = ()
@@ -49,7 +49,7 @@ def nice_step(span: float, parts: int) -> float:
 
 def idle_spans_s(history: History, span: Phases) -> tuple[tuple[float, float], ...]:
     """Return the idle spans that charts show, in seconds. The start of the cluster is none, unless it had a fault."""
-    first = min([span.load_begin, *(fault.inject_begin for fault in windows(history, span))])
+    first = min([span.load_begin, *(fault.inject_begin for fault in recorded_faults(history, span))])
     spans = ((max(begin, first), end) for begin, end in idle_time(history, span).spans)
     return tuple((round(begin / 1e9, 4), round(end / 1e9, 4)) for begin, end in spans if begin < end)
 
@@ -112,7 +112,7 @@ def read_series(history: History, lost: Int | None = None) -> Series:
         p50=tuple(p50),
         p95=tuple(p95),
         worst=tuple(worst),
-        windows=windows(history, span),
+        faults=recorded_faults(history, span),
         idle=idle_spans_s(history, span),
         load=(span.load_begin / 1e9, span.load_end / 1e9),
         weaker=rate((sends.type == OK) & ~promised),

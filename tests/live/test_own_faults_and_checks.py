@@ -48,7 +48,7 @@ def test_the_manuals_check_notices_the_manuals_fault(tmp_path):
     assert judged.record("steady.py")["valid"] is False
     counts = judged.record("C19")["counts"]
     assert (counts["injections proven"], counts["heals proven"]) == (1, 1)
-    (fault,) = gather(load_history(tmp_path / "runs/latest/history.jsonl.zst")).windows
+    (fault,) = gather(load_history(tmp_path / "runs/latest/history.jsonl.zst")).faults
     assert fault.has(Effect.FREEZES_PROCESS)
 
 

@@ -139,7 +139,7 @@ def _release_time_by_fault(facts: Facts) -> dict[str, int]:
     """Return by the id of each heavy fault from when on a delivery that it has held up would arrive. That is its
     healing, except that a bad link of a leader or a client lets messages through at any time."""
     times = {}
-    for fault in facts.windows:
+    for fault in facts.faults:
         if fault.size is not FaultSize.HEAVY:
             continue
         if fault.has(Effect.DEGRADES_NETWORK) and not hits_only_bystanders(facts, fault):
@@ -153,7 +153,7 @@ def _empty_buffer_times(facts: Facts, thread: int, fault_ids: frozenset[str] | N
     """Return the times at which a consumer's client had no message for it, and no fault can have held one up.
     With `fault_ids`, only those faults count."""
     times = empty_poll_times(facts.history, thread)
-    for fault in filter(_may_isolate_node, facts.windows):
+    for fault in filter(_may_isolate_node, facts.faults):
         if fault_ids is not None and fault.id not in fault_ids:
             continue
         resent_by = 2 * end_of(fault) - fault.disturbs_from + UNDER_WAY_NS  # TCP doubles its pauses
@@ -311,7 +311,7 @@ class ProgressExcuses:
 
     def __init__(self, facts: Facts, queue: str) -> None:
         """Collect what can explain a redelivery from this queue: faults, leaders, deleted topics and lost messages."""
-        self._faults = facts.cluster_windows
+        self._faults = facts.cluster_faults
         self._meta = facts.history.meta
         self._leaders_oldest_first = leaderships(facts, split_queue(queue).group)
         self._deletions = [effect.command for effect in command_effects(facts) if effect.is_deletion]

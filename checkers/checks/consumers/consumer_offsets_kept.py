@@ -158,7 +158,7 @@ def _faults_of_queue(facts: Facts, queue: str) -> list[RecordedFault]:
     names = {broker_group}
     if configured := facts.history.meta.groups.get(broker_group):
         names.update(configured.nodes)
-    faults = [fault for fault in facts.windows if fault.touches(names)]
+    faults = [fault for fault in facts.faults if fault.touches(names)]
     return sorted(faults, key=lambda fault: fault.inject_begin)
 
 
@@ -527,7 +527,7 @@ class _GroupQueueOffsets:
 
 def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
     """Return the id of the last fault that had begun by a time, or None."""
-    begun = [fault for fault in facts.windows if fault.inject_begin <= time_ns]
+    begun = [fault for fault in facts.faults if fault.inject_begin <= time_ns]
     return max(begun, key=lambda fault: fault.inject_begin).id if begun else None
 
 
@@ -637,7 +637,7 @@ def was_undisturbed_master(facts: Facts, queue: str, address: str, begin_ns: int
     own_sends_ns, other_sends_ns = _times_of_answered_sends(facts, queue, address)
     since_ns = int(own_sends_ns[own_sends_ns < begin_ns].max(initial=-1))  # -1: since the start of the run
     had_other_master = ((other_sends_ns > since_ns) & (other_sends_ns < end_ns)).any()
-    faults = [fault for fault in facts.windows if fault.may_disturb_service()]
+    faults = [fault for fault in facts.faults if fault.may_disturb_service()]
     return not had_other_master and not any(_overlaps(fault, since_ns, end_ns) for fault in faults)
 
 

@@ -304,7 +304,7 @@ def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
     """
     matches = subscribed_sends(facts.history, group)  # by every filter since the send
     initial_routes = facts.history.meta.traits.routes
-    if initial_routes is None or initial_routes.bound or not deployments(facts.windows):
+    if initial_routes is None or initial_routes.bound or not deployments(facts.faults):
         return matches  # no filters, the bindings of an exchange (`bound`), or no change of filters
     for send in _skipped_before_deployment(facts, group, is_candidate=~matches).tolist():
         topic, value = _topic_and_value(facts, send)
@@ -329,11 +329,11 @@ def _skipped_before_deployment(facts: Facts, group: str, is_candidate: Mask) -> 
     # A message may still come within the redelivery timeout, which counts as at least one second.
     margin_ns = max(1.0, facts.history.meta.claims.redelivery_s or 0) * 1e9
     overdue_ns = read_past_ns + margin_ns
-    for fault in facts.windows:  # one that begins before that time delays the redelivery
+    for fault in facts.faults:  # one that begins before that time delays the redelivery
         if fault.may_disturb_service():
             delayed_ns = np.maximum(overdue_ns, end_of(fault) + facts.history.meta.recovery_ns + margin_ns)
             overdue_ns = np.where(fault.inject_begin <= overdue_ns, delayed_ns, overdue_ns)
-    return send_rows[overdue_ns < deployments(facts.windows)[0].inject_begin]
+    return send_rows[overdue_ns < deployments(facts.faults)[0].inject_begin]
 
 
 def _is_never_received(facts: Facts, group: str) -> Mask:
@@ -529,7 +529,7 @@ def _may_have_missed_retry_by_fault(facts: Facts, message: Unhandled) -> bool:
     if not message.was_received:
         return False
     rejected_ns = facts.history.time_of(message.last_seen)
-    faults = faults_during(facts.windows, rejected_ns - facts.history.meta.recovery_ns, rejected_ns + SEND_BACK_NS)
+    faults = faults_during(facts.faults, rejected_ns - facts.history.meta.recovery_ns, rejected_ns + SEND_BACK_NS)
     return any(fault.may_disturb_service() for fault in faults)
 
 

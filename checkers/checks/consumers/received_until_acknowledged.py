@@ -98,7 +98,7 @@ def _final_quiet_ns(facts: Facts, receives: list[Operation]) -> int:
 
 def _end_of_load_and_faults_ns(facts: Facts) -> int:
     """Return the end of the load, or of the last recorded healing of a fault if that is later."""
-    last_healed_ns = max((fault.heal_end for fault in facts.windows if fault.heal_seen), default=0)
+    last_healed_ns = max((fault.heal_end for fault in facts.faults if fault.heal_seen), default=0)
     return max(last_healed_ns, facts.span.load_end)
 
 
@@ -365,7 +365,7 @@ class FailoverExcuses:
 
 def _faults(facts: Facts) -> Iterator[_Disturbance]:
     """Yield the faults that can change what a master knows. Of a permanent one, only the injection counts."""
-    for fault in facts.windows:
+    for fault in facts.faults:
         if _may_disturb_master(facts, fault):
             end_ns = fault.inject_end if fault.permanent else fault.heal_end
             yield _Disturbance(f"the step {fault.id}", fault.inject_begin, end_ns, fault.ops, (fault.id,))
@@ -376,7 +376,7 @@ def _may_disturb_master(facts: Facts, fault: RecordedFault) -> bool:
     client's pause may reorder answers."""
     if fault.has_only(Effect.SHIFTS_CLOCK):
         return not hits_only_bystanders(facts, fault)
-    if fault not in facts.cluster_windows:
+    if fault not in facts.cluster_faults:
         return not fault.only_kills
     return fault.may_disturb_service() and not _stops_spare_follower(facts, fault)
 
@@ -388,7 +388,7 @@ def _stops_spare_follower(facts: Facts, fault: RecordedFault) -> bool:
         return False
     meta = facts.history.meta
     groups = [group for group in meta.groups.values() if fault.touches(group.nodes)]
-    is_alone = faults_during(facts.cluster_windows, fault.inject_begin, fault.heal_end) == [fault]
+    is_alone = faults_during(facts.cluster_faults, fault.inject_begin, fault.heal_end) == [fault]
     has_spare = bool(groups) and all(group.copies < len(group.nodes) for group in groups)
     return is_alone and has_spare and meta.abilities.commits_by_majority
 

@@ -66,7 +66,7 @@ def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[di
     `values` (message numbers) and `times` have one element for each redelivery. No fault is blamed (None) before the
     first one, or if a handler had refused the message and so asked for it again.
     """
-    faults = [fault for fault in disruptions(facts.windows) if fault.has_hit or fault.is_injection_proven]
+    faults = [fault for fault in disruptions(facts.faults) if fault.has_hit or fault.is_injection_proven]
     id_by_number = {number: fault.id for number, fault in enumerate(faults, start=1)}  # 0 stands for no fault
     # The count of faults that began by a redelivery is the number of the last of them.
     fault_numbers = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")

@@ -135,7 +135,7 @@ def _has_redelivery_time_passed(facts: Facts, message: Unhandled, until_ns: int)
 
 def _redelivery_wait_begin_ns(facts: Facts, message: Unhandled) -> int:
     """Return when a message's redelivery timeout starts: after all faults, and after its last receipt or its send."""
-    fault_ends = [_disturbance_end_ns(fault) for fault in facts.windows]
+    fault_ends = [_disturbance_end_ns(fault) for fault in facts.faults]
     is_end_marker = facts.history.sends.sentinel[message.row] != 0
     if is_end_marker:  # sent after the faults, so its send starts no new wait
         return max([0, *fault_ends])

@@ -492,7 +492,7 @@ def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
     """
     command_of_value = facts.retention.by_commands.command  # -1: none
     limit_of_value = facts.retention.limit
-    for number, command in enumerate(removing_commands(facts.windows)):
+    for number, command in enumerate(removing_commands(facts.faults)):
         by_this_command = is_removed & (command_of_value == number)
         yield from _removal_excuse(facts, by_this_command, f"the {command.title}", command)
     for number, limit in enumerate(facts.history.meta.claims.limits):
@@ -576,7 +576,7 @@ def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
 
 def _emptied_node_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield a record for each node that the final read (`drain`) left out because a fault had wiped or removed it."""
-    for fault in facts.windows:
+    for fault in facts.faults:
         if not (fault.has(*TAKES_STORE) and fault.is_injection_proven):
             continue
         for node in sorted(facts.drain.excluded.intersection(fault.targets)):

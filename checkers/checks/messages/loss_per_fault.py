@@ -99,7 +99,7 @@ class _MissingSends:
 def losses(facts: Facts, blames: Blames) -> list[Loss]:
     """Return a summary of the lost messages for each fault. Losses that no fault explains come last."""
     missing = _missing_by_fault(facts, blames)  # a defaultdict: empty for a fault that lost nothing
-    faults_by_id = {fault.id: fault for fault in facts.windows}
+    faults_by_id = {fault.id: fault for fault in facts.faults}
     unattributed_ids = missing.keys() - faults_by_id.keys()  # the placeholder id for "no fault", if it is used
     fault_ids = [*faults_by_id, *unattributed_ids]
     return [_measure_loss(facts, faults_by_id.get(fault_id), missing[fault_id]) for fault_id in fault_ids]
@@ -219,7 +219,7 @@ def _judge_totals(facts: Facts, findings: Findings) -> None:
     bounds = facts.history.meta.bounds
     rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends])
     total = _measure_loss(facts, None, _MissingSends(rows.tolist(), lost.weak.tolist(), lost.undecided.tolist()))
-    shares = len(facts.windows) + 1
+    shares = len(facts.faults) + 1
     least_lost, most_lost = total.lost_count_range
     most_age_s = int(facts.history.events.time.max()) / 1e9 if least_lost else 0.0
     _check_bound(facts, findings, total, "rpo_count", ceil(least_lost / shares), most_lost, bounds.rpo_count)

@@ -216,7 +216,7 @@ def _report_unconfirmed_reads(facts: Facts, findings: Findings) -> None:
     """Report the messages for which too few replicas reached each other, from their send until their first read."""
     history = facts.history
     meta = history.meta
-    if not facts.windows or not meta.abilities.reads_committed or meta.traits.from_programs:
+    if not facts.faults or not meta.abilities.reads_committed or meta.traits.from_programs:
         return
     alone = {promise.group for promise in weaker_promises(facts) if promise.copies == 1}
     groups = [name for name in meta.groups if meta.elects(name) in ("majority", "in-sync") and name not in alone]

@@ -56,7 +56,7 @@ def _leader_changes(facts: Facts) -> dict[str, list[tuple[int, str]]]:
 def _old_leader_deadline_ns(facts: Facts, replaced_ns: int) -> int:
     """Return until when a replaced leader may still acknowledge sends. It may be cut off or paused, so that is until
     the faults of that moment have healed and the time for recovery has passed."""
-    ongoing = [fault for fault in facts.cluster_windows if fault.inject_begin <= replaced_ns <= fault.heal_end]
+    ongoing = [fault for fault in facts.cluster_faults if fault.inject_begin <= replaced_ns <= fault.heal_end]
     healed_ns = max((fault.heal_end for fault in ongoing), default=replaced_ns)
     return min(healed_ns + facts.history.meta.recovery_ns, int(NEVER))
 
@@ -115,7 +115,7 @@ class SurvivalJudge:
     def _period_boundaries(self) -> list[int]:
         """Return the sorted times of faults and leader changes. Sends between the same two can share a decision."""
         times: set[int] = set()
-        for fault in self.facts.windows:
+        for fault in self.facts.faults:
             times.update((fault.inject_end, fault.heal_end))
         for times_and_nodes in (*self._leader_changes.values(), *self._last_acked_send_times.values()):
             times.update(time for time, _node in times_and_nodes)
@@ -214,7 +214,7 @@ class SurvivalJudge:
             if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
                 destructive_effects.extend(KILL_EFFECTS)
         destroyed: dict[str, RecordedFault] = {}
-        for fault in self.facts.windows:
+        for fault in self.facts.faults:
             if fault.has(*destructive_effects) and fault.inject_end >= stored_ns:
                 targets = fault.targets or tuple(group.nodes)  # no targets: all nodes
                 destroyed.update({node: fault for node in targets if node in group.nodes or node in group.electors})
@@ -379,7 +379,7 @@ class SurvivalJudge:
 
     def _promoted_by_hand(self, meta: GroupMeta, acked_ns: int, besides: str = "") -> str:
         """Return a node of the group, other than `besides`, that an operator made leader after `acked_ns`; else ""."""
-        for fault in self.facts.windows:
+        for fault in self.facts.faults:
             if fault.has(Effect.PROMOTES) and fault.inject_end >= acked_ns:
                 for node in fault.targets:
                     if node in meta.nodes and node != besides:
@@ -391,7 +391,7 @@ class SurvivalJudge:
 
         It is enough to count the down nodes whenever an outage has just taken effect (`inject_end`).
         """
-        faults_after_ack = [fault for fault in self.facts.windows if fault.heal_end >= acked_ns]
+        faults_after_ack = [fault for fault in self.facts.faults if fault.heal_end >= acked_ns]
         # Faults that kill, pause, wipe or remove a node.
         outages = [fault for fault in faults_after_ack if fault.has(*SILENCES, *TAKES_STORE)]
         for new_outage in outages:

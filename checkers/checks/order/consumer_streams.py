@@ -88,9 +88,9 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
     reasons: dict[str, str] = {}
     for group, meta in facts.history.meta.groups.items():
         promotion_times = [
-            step.inject_begin for step in facts.windows if step.has(Effect.PROMOTES) and step.touches(meta.nodes)
+            step.inject_begin for step in facts.faults if step.has(Effect.PROMOTES) and step.touches(meta.nodes)
         ]
-        for fault in facts.windows:
+        for fault in facts.faults:
             precedes_promotion = any(fault.inject_begin < time for time in promotion_times)
             is_unproven_kill = fault.has(Effect.ENDS_PROCESS) and not fault.is_injection_proven
             if precedes_promotion and is_unproven_kill and fault.touches(meta.nodes):

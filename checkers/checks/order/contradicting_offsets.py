@@ -481,7 +481,7 @@ def _excuse_escaped(facts: Facts, findings: Findings, misplaced: Int, target_que
     read_at_by_row = np.full(len(logs.value) + 1, NEVER, dtype=np.int64)  # one more for the entries without a row
     answer_by_entry = history.reads.returned[history.entries.read]
     np.minimum.at(read_at_by_row, logs.row_by_entry, history.events.time[answer_by_entry])
-    faults = [fault for fault in facts.cluster_windows if fault.may_disturb_service()]
+    faults = [fault for fault in facts.cluster_faults if fault.may_disturb_service()]
     escaped = []
     evidence: set[int] = set()
     for row, target_queue in zip(misplaced.tolist(), target_queues.tolist(), strict=True):

@@ -131,7 +131,7 @@ def _timed_sends(facts: Facts) -> _TimedSends:
     is_end_marker = sends.is_end_marker
     began = history.events.time[sends.invoked]
     began_under_load = began <= facts.span.load_end
-    is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
+    is_client_faulty = disturbed(history, facts.faults, sends.process, due, returned_at)
     is_part_of_load = began_under_load & ~is_end_marker & ~is_client_faulty
     has_returned = sends.returned >= 0
     answer = send_answers(facts)
@@ -179,7 +179,7 @@ def _undisturbed_rows(facts: Facts, sends: _TimedSends) -> list[dict[str, Any]]:
     Later sends are left out, since a fault may leave other roles, fewer replicas or a backlog behind. A send that the
     fault met counts up to then if it had already waited longer than all others.
     """
-    fault_at = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
+    fault_at = min((fault.disturbs_from for fault in facts.faults), default=int(NEVER))
     waited = fault_at - sends.began
     has_ended = sends.is_measured & (np.where(sends.has_returned, sends.took, sends.at_least) < waited)
     if np.count_nonzero(has_ended) < MIN_UNDISTURBED_SENDS:
@@ -257,7 +257,7 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
     and "steady" for all other times.
     """
     names = ["before", "steady"]
-    for fault in facts.windows:
+    for fault in facts.faults:
         names += [f"during {fault.id}", f"recovery {fault.id}"]
     phase_numbers = np.full(len(when), names.index("steady"), dtype=np.int64)
     for name, is_in_phase in _phase_masks(facts, when):  # a later one overrides an earlier one
@@ -267,11 +267,11 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
 
 def _phase_masks(facts: Facts, times_ns: Int) -> Iterator[tuple[str, Mask]]:
     """Yield the name of each phase with a mask of the times in it: before all faults, each recovery, each fault."""
-    first_fault_ns = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
+    first_fault_ns = min((fault.disturbs_from for fault in facts.faults), default=int(NEVER))
     yield "before", times_ns < first_fault_ns
-    for fault, recovered_ns in zip(facts.windows, _recovery_ends(facts), strict=True):
+    for fault, recovered_ns in zip(facts.faults, _recovery_ends(facts), strict=True):
         yield f"recovery {fault.id}", (times_ns > _recovery_begin_ns(fault)) & (times_ns <= recovered_ns)
-    for fault in facts.windows:
+    for fault in facts.faults:
         yield f"during {fault.id}", (times_ns >= fault.disturbs_from) & (times_ns <= _recovery_begin_ns(fault))
 
 
@@ -282,15 +282,13 @@ def _recovery_begin_ns(fault: RecordedFault) -> int:
 
 
 def _recovery_ends(facts: Facts) -> list[int]:
-    """Return for each fault (`facts.windows`) the time by which it was over and sends succeeded again."""
-    outages_by_fault: dict[str, list[Outage]] = {fault.id: [] for fault in facts.windows}
+    """Return for each fault the time by which it was over and sends succeeded again."""
+    outages_by_fault: dict[str, list[Outage]] = {fault.id: [] for fault in facts.faults}
     availability = availability_of(facts)
     for outage in availability.by_timeline[availability.sends[0]] if availability.sends else ():
         for fault in filter(None, (outage.fault, *outage.other_faults)):
             outages_by_fault[fault.id].append(outage)
-    return [
-        _end_of_fault_and_outages(fault, outages_by_fault[fault.id], facts.span.load_end) for fault in facts.windows
-    ]
+    return [_end_of_fault_and_outages(fault, outages_by_fault[fault.id], facts.span.load_end) for fault in facts.faults]
 
 
 def _end_of_fault_and_outages(fault: RecordedFault, its_outages: list[Outage], load_end: int) -> int:

@@ -229,7 +229,7 @@ def _middle_of_load_ns(facts: Facts) -> int:
 
 def outside_faults(facts: Facts) -> Mask:
     """Mark the events during the load that no fault and no stall has disturbed. A wrong clock disturbs nothing."""
-    return _outside(facts, [fault for fault in facts.windows if not fault.has_only(Effect.SHIFTS_CLOCK)])
+    return _outside(facts, [fault for fault in facts.faults if not fault.has_only(Effect.SHIFTS_CLOCK)])
 
 
 def _outside(facts: Facts, faults: Sequence[RecordedFault]) -> Mask:
@@ -576,7 +576,7 @@ class NodeFindings:
         self._samples = samples
         self._is_promised = facts.history.meta.abilities.steady_without_faults
         # A fault of one node, or of a client, also changes the work of the others.
-        self.faults = [step for step in facts.windows if not step.has_only(Effect.STOPS_LOAD, Effect.SHIFTS_CLOCK)]
+        self.faults = [step for step in facts.faults if not step.has_only(Effect.STOPS_LOAD, Effect.SHIFTS_CLOCK)]
         self._is_local = {fault.id: hits_only_bystanders(facts, fault) for fault in self.faults}
         self._host_of = facts.history.meta.host_of
 

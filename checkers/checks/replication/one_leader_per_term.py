@@ -172,7 +172,7 @@ def _should_name_node_and_term(facts: Facts) -> bool:
 def _report_unknown_cuts(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Make the check undecided if a send was fully acknowledged (`strong`) during a network fault that does not record
     which links it cut. Nobody can then tell whether the leader could reach its replicas."""
-    for fault in facts.windows:
+    for fault in facts.faults:
         if not has_unknown_cut(fault):
             continue
         is_during_fault = (acks.begin >= fault.inject_end) & (acks.end <= fault.heal_begin)
@@ -480,7 +480,7 @@ def _first_seen_deposed(
     """Return the first time from `since` on by which a term's leader had stepped down or was killed, or None."""
     (leader,) = term.leaders
     stepped_down_at = _step_down_times(statuses_by_node.get(leader, []), term.number, since)
-    killed_at = [fault.inject_end for fault in facts.windows if fault.only_kills and leader in fault.targets]
+    killed_at = [fault.inject_end for fault in facts.faults if fault.only_kills and leader in fault.targets]
     return min([*stepped_down_at, *(time for time in killed_at if time >= since)], default=None)
 
 
@@ -621,7 +621,7 @@ def forgotten_term_excuse(
     It has no evidence if a lower term among all `leaders` began after those faults and before the first of the two,
     since the disputed term was then new to every node.
     """
-    earlier_faults = [fault for fault in facts.cluster_windows if fault.inject_begin <= _shown_at(second)]
+    earlier_faults = [fault for fault in facts.cluster_faults if fault.inject_begin <= _shown_at(second)]
     losses = [fault for fault in earlier_faults if _may_lose_terms(facts, fault)]
     excuse = excuse_by_faults(ExcuseKind.FORGOTTEN_TERM, finding, losses)
     if excuse is None:
@@ -639,15 +639,15 @@ def _shown_at(claim: Claim) -> int:
     return answered_at
 
 
-def _may_lose_terms(facts: Facts, window: RecordedFault) -> bool:
-    """Tell whether a fault (`window`) may make a node forget its term and vote.
+def _may_lose_terms(facts: Facts, fault: RecordedFault) -> bool:
+    """Tell whether a `fault` may make a node forget its term and vote.
 
     A system that promises to fsync (`synced`) keeps them when unsynced data is lost. One that promises to survive a
     kill (`written`) keeps them when its process ends. No promise covers a damaged store.
     """
     promises = facts.history.meta.claims
     return (
-        window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE)
-        or (window.has(Effect.LOSES_UNSYNCED) and not promises.synced)
-        or (window.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not promises.written)
+        fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE)
+        or (fault.has(Effect.LOSES_UNSYNCED) and not promises.synced)
+        or (fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS) and not promises.written)
     )

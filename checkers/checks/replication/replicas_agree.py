@@ -433,7 +433,7 @@ def _replaced_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Excus
     if not facts.history.meta.abilities.commits_by_majority:
         return
     targets = _fault_target_names(facts, dump.group)
-    losses = [fault for fault in facts.windows if fault.touches(targets) and fault.has(*LOSES_DATA)]
+    losses = [fault for fault in facts.faults if fault.touches(targets) and fault.has(*LOSES_DATA)]
     statuses = [status for status in facts.observed.statuses if status.group == dump.group and status.time <= dump.time]
     for part in _split_at_losses(_with_remembered_terms(facts, statuses), losses):
         highest_commit = RunningMaximum(_highest_commit_by_term(part).items(), rank=lambda commit: commit.position)

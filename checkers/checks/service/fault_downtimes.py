@@ -119,7 +119,7 @@ def span_seconds(span: Span) -> list[float | None]:
 
 def fault_downtimes(facts: Facts, timelines: Iterable[Timeline]) -> dict[str, list[FaultDowntime]]:
     """Return by the id of each fault its downtime in each of these timelines that can show one."""
-    by_fault: dict[str, list[FaultDowntime]] = {fault.id: [] for fault in facts.windows}
+    by_fault: dict[str, list[FaultDowntime]] = {fault.id: [] for fault in facts.faults}
     for timeline in timelines:
         for downtime in _TimelineDowntimes(facts, timeline):
             by_fault[downtime.fault.id].append(downtime)
@@ -186,7 +186,7 @@ class _TimelineDowntimes:
         for outage in self._outages:
             for fault in filter(None, (outage.fault, *outage.other_faults)):
                 self._met[fault.id].append(outage)
-        faults = disruptions(facts.windows)
+        faults = disruptions(facts.faults)
         self._injections = [*(fault.inject_begin for fault in faults), int(NEVER)]
         self._events = sorted([*self._injections, *(fault.heal_begin for fault in faults)])
         answers = (REFUSED, WEAKER, UNANSWERED)
@@ -195,7 +195,7 @@ class _TimelineDowntimes:
     def __iter__(self) -> Iterator[FaultDowntime]:
         """Yield the downtimes. A gap alone says nothing in a sparse timeline, or while a group is not in service."""
         added, removed = self._in_service
-        for fault in self._facts.windows:
+        for fault in self._facts.faults:
             downtime = self._measure(fault)
             is_in_service = added <= downtime.possible[0] and downtime.possible[1] <= removed
             if downtime.outage or downtime.began_before or (is_in_service and not self._timeline.is_sparse):

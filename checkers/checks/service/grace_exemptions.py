@@ -52,7 +52,7 @@ def _grace_exemption(facts: Facts, group: str, silence: Span, grace_begin: int) 
 def _events_of_latest_fault(facts: Facts, time: int) -> tuple[int, ...]:
     """Return the event indices of the fault that was most recently injected or healed at `time`. Before the first
     fault, return the index of the event with the run's settings."""
-    begun = [fault for fault in facts.windows if fault.inject_begin <= time]
+    begun = [fault for fault in facts.faults if fault.inject_begin <= time]
     if not begun:
         return (_SETTINGS_EVENT_INDEX,)
     latest = max(begun, key=lambda fault: _last_action_at(fault, until=time))

@@ -40,7 +40,7 @@ def check_monitoring(facts: Facts) -> Record:
         return findings.record()
     all_alerts = alerts(facts.history)
     # A notice is a fault together with its first alert, if it got one.
-    fault_notices, false_alarms = notices(all_alerts, facts.windows, facts.span)
+    fault_notices, false_alarms = notices(all_alerts, facts.faults, facts.span)
     allowed_delay_s = facts.history.meta.bounds.detect_s
     machine = BoundDoubts(facts)
     for notice in fault_notices:
@@ -66,7 +66,7 @@ def check_monitoring(facts: Facts) -> Record:
 
 def _report_detection(facts: Facts, notice: Notice, machine: BoundDoubts, findings: Findings) -> None:
     """Record the time from a fault to its first alert, and add a finding if the alert is missing, late or ambiguous."""
-    fault = notice.window
+    fault = notice.fault
     delay_s = notice.after_s
     if delay_s is not None:
         findings.metrics[f"noticed {fault.id} after s"] = (round(delay_s[0], 3), round(delay_s[1], 3))
@@ -102,7 +102,7 @@ def _detection_problem(
         return _missing_alert_problem(notice, allowed_s, machine)
     if allowed_s is None:  # the delay is then only measured
         return None
-    fault = notice.window
+    fault = notice.fault
     _, longest_delay_s = notice.after_s
     if longest_delay_s > allowed_s:
         return _late_alert_problem(fault, notice.after_s, allowed_s, machine, monitored_from=monitored_from)
@@ -125,9 +125,9 @@ def _late_alert_problem(
 
 
 def _missing_alert_problem(notice: Notice, allowed_s: float | None, machine: BoundDoubts) -> tuple[str, Severity]:
-    """Return the text and severity for a fault (`notice.window`) that raised no alert. It is a violation only if the
+    """Return the text and severity for a fault that raised no alert. It is a violation only if the
     fault lasted longer than `allowed_s` (None: no limit), and pauses of the lab's machine do not explain that."""
-    fault = notice.window
+    fault = notice.fault
     lasted_s = (fault.heal_begin - fault.inject_end) / 1e9
     text = f"nobody noticed {fault.mention}, which lasted {lasted_s:.1f} s"
     if notice.doubt:  # a reason why the monitoring may not be to blame

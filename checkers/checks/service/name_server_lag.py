@@ -168,7 +168,7 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
             answers.setdefault(route.name_server, []).append(route)
     brokers = [node for group in facts.history.meta.groups.values() for node in group.nodes]
     result = []
-    for fault, broker, name_server in product(facts.windows, brokers, sorted(answers)):
+    for fault, broker, name_server in product(facts.faults, brokers, sorted(answers)):
         is_separated = _separates_from_name_server(facts, fault, broker, name_server)
         if is_separated and not _may_be_down(facts, fault, name_server):
             row = _measure_listing_time(fault, broker, name_server, answers[name_server])
@@ -202,7 +202,7 @@ def _may_be_down(facts: Facts, fault: RecordedFault, name_server: str) -> bool:
         and name_server in other.targets
         and other.inject_begin <= fault.heal_end
         and other.heal_end >= fault.inject_begin
-        for other in facts.windows
+        for other in facts.faults
     )
 
 

@@ -99,7 +99,7 @@ def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether all faults were provably over, and all nodes running, in the final phase of the run (`drain`)."""
     final_checks = (DrainRule.HEALED, DrainRule.ALL_RUNNING)
     has_lab_confirmed = all(facts.drain.step(rule, group_scopes(group)) for rule in final_checks)
-    return has_lab_confirmed and all(_is_over(facts, fault) for fault in facts.windows)
+    return has_lab_confirmed and all(_is_over(facts, fault) for fault in facts.faults)
 
 
 def _is_over(facts: Facts, fault: RecordedFault) -> bool:
@@ -207,7 +207,7 @@ def _was_able_to_serve(facts: Facts, group: str) -> bool:
 def _is_intact_and_can_acknowledge(facts: Facts, group: str) -> bool:
     """Tell whether no store in the cluster was damaged, and this group is able to give full acknowledgements. The
     `groups_without_promises` are not: they gave only weaker answers, even before the first fault."""
-    is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.windows)
+    is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.faults)
     return not is_damaged and group not in groups_without_promises(facts)
 
 
@@ -224,7 +224,7 @@ def _final_outage_begin(facts: Facts, group: str, end: int) -> int:
 
 def _last_disturbance(facts: Facts, group: str) -> int:
     """Return when the last fault or restart ended, including a restart of the group at the end of the run."""
-    fault_ends = [last_action(fault) for fault in facts.cluster_windows]
+    fault_ends = [last_action(fault) for fault in facts.cluster_faults]
     restart_ends = [end for _node, _begin, end in restarts(facts)]
     final_restart = facts.drain.time(DrainRule.RESTARTED, group_scopes(group))
     return max([*fault_ends, *restart_ends, final_restart])
@@ -261,7 +261,7 @@ def _why_unrecoverable(facts: Facts, group: str) -> str:
 
 def _wiped_nodes(facts: Facts) -> set[str]:
     """Return the nodes whose store a fault has destroyed."""
-    return {node for fault in facts.windows if fault.has(Effect.LOSES_STORE) for node in fault.targets}
+    return {node for fault in facts.faults if fault.has(Effect.LOSES_STORE) for node in fault.targets}
 
 
 def _lost_quorum_text(facts: Facts, nodes: Sequence[str], needed: int) -> str:

@@ -142,7 +142,7 @@ def _idle_redelivery_spans(facts: Facts) -> list[Span]:
         return []
     wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
     pauses: list[Span] = []
-    for fault in facts.cluster_windows:
+    for fault in facts.cluster_faults:
         if fault.may_disturb_service():
             pauses += clip_spans(facts.idle.spans, fault.inject_begin, last_action(fault) + wait_ns)
     return merge_spans(pauses)

@@ -53,7 +53,7 @@ def fault_of_outage(facts: Facts, outage: OwedOutage) -> str | None:
     """Return the id of the first fault that was active when an outage began. A fault is not blamed if the service had
     stopped well before its injection."""
     service_stopped_at = outage.onset  # may precede `outage.begin`, which counts only while service is required
-    for fault in facts.cluster_windows:
+    for fault in facts.cluster_faults:
         if fault.covers(outage.begin) and fault.inject_begin - service_stopped_at <= NOTABLE_NS:
             return fault.id
     return None

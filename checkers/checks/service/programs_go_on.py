@@ -44,7 +44,7 @@ def has_programs(facts: Facts) -> bool:
 
 def _ran_user_command(facts: Facts) -> bool:
     """Tell whether any step of the run (`windows`) executed a user's own command."""
-    return any(window.is_command for window in facts.windows)
+    return any(fault.is_command for fault in facts.faults)
 
 
 def check_programs(facts: Facts) -> Record:

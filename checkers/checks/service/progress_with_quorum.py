@@ -179,7 +179,7 @@ def _unpromised_silence_ns(facts: Facts, group: str) -> int:
 def waived_outages(facts: Facts) -> list[OwedOutage]:
     """Return the outages that the check would leave undecided, if the run did not waive it after its first fault."""
     meta = facts.history.meta
-    if not is_waived(meta) or meta.traits.from_programs or not facts.windows:
+    if not is_waived(meta) or meta.traits.from_programs or not facts.faults:
         return []
     facts = without_last_failures(facts)
     services = expected_services(facts)
@@ -197,7 +197,7 @@ def has_unpromised_service(facts: Facts) -> bool:
 
 def _first_disturbance(facts: Facts) -> int:
     """Return when the first fault began that may have disturbed the service; the end of the run without one."""
-    return min((fault.disturbs_from for fault in facts.windows if fault.may_disturb_service()), default=facts.span.end)
+    return min((fault.disturbs_from for fault in facts.faults if fault.may_disturb_service()), default=facts.span.end)
 
 
 def _recording_problems(facts: Facts) -> Iterator[str]:
@@ -228,9 +228,9 @@ def _voter_problems(facts: Facts, group: str) -> Iterator[str]:
 
 def _fault_problems(facts: Facts) -> Iterator[str]:
     """Yield a reason to leave the check undecided for faults with unknown blocked links (`cut`) or unproven effect."""
-    if unknown_ids := sorted({fault.id for fault in facts.windows if fault.cut is None}):
+    if unknown_ids := sorted({fault.id for fault in facts.faults if fault.cut is None}):
         yield f"what {', '.join(unknown_ids)} cut is not recorded, so it is not known when progress was owed"
-    for fault in facts.windows:
+    for fault in facts.faults:
         if not fault.is_injection_proven:
             yield f"{fault.kind} ({fault.id}) is not proven, so it is not known when progress was owed"
 
@@ -440,7 +440,7 @@ def _spans_of(periods: Iterable[Vacancy | Obligation]) -> list[Span]:
 
 def _causing_deployments(facts: Facts, periods: list[Vacancy]) -> tuple[str, ...]:
     """Return the ids of the deploy steps during which one of these periods without a consumer began."""
-    return tuple(step.id for step in deployments(facts.windows) if any(step.covers(period.begin) for period in periods))
+    return tuple(step.id for step in deployments(facts.faults) if any(step.covers(period.begin) for period in periods))
 
 
 def _rebalance_text(facts: Facts, outage: OwedOutage) -> str:
@@ -460,7 +460,7 @@ def _rebalance_text(facts: Facts, outage: OwedOutage) -> str:
 def _spans_after_new_partitions(facts: Facts) -> list[Span]:
     """Return the span of each step that added partitions, extended by the grace period."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    additions = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
+    additions = [step for step in facts.faults if step.has(Effect.ADDS_PARTITIONS)]
     return [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
 
 

@@ -76,7 +76,7 @@ def check_recovery_time(facts: Facts) -> Record:
     if not availability.waits:  # or they show the same outages as the reads
         _report_outages_without_fault(facts, Direction.DELIVERY, bounds.consumer_rto_s, findings)
     has_bound = bool(availability.sends) and any(bound.check == NAME for bound in bounds.in_force())
-    if not (facts.windows or has_bound or OUTAGES_WITHOUT_FAULT in findings.details):
+    if not (facts.faults or has_bound or OUTAGES_WITHOUT_FAULT in findings.details):
         findings.judged_nothing = "the run had no fault"  # availability is still measured
     return replace(findings.record(), version=RECOVERY_VERSION)
 
@@ -123,7 +123,7 @@ def _report_faults(facts: Facts, findings: Findings) -> list[FaultDowntime]:
     details["service"] = {fault: _producers_json(facts, row, producers) for fault, row in producers.items()}
     departures = deregistrations(facts)  # how long name servers listed brokers that were gone
     details["departures"] = [departure.to_json() for departure in departures]
-    for fault in facts.windows:
+    for fault in facts.faults:
         _judge_fault(facts, fault, Direction.SEND, producers, findings)
         _judge_fault(facts, fault, Direction.DELIVERY, consumers, findings)
         if fault.id in producers and _has_figure(producers[fault.id]) and (spread := _spread(of_sends[fault.id])):
@@ -155,7 +155,7 @@ def _producers_json(facts: Facts, downtime: FaultDowntime, by_fault: Mapping[str
 def _cpu_wait_json(facts: Facts, downtime: FaultDowntime) -> dict[str, Any]:
     """Return as JSON the node that waited for a CPU during much of an outage, and for how long. Empty if none did, or
     if a fault may have limited the CPU on purpose."""
-    if downtime.lower < MIN_REPORTED_CPU_WAIT_S or any(fault.has(Effect.LIMITS_RESOURCES) for fault in facts.windows):
+    if downtime.lower < MIN_REPORTED_CPU_WAIT_S or any(fault.has(Effect.LIMITS_RESOURCES) for fault in facts.faults):
         return {}
     node, waited_s = longest_processor_wait(facts, *downtime.certain)
     is_long = waited_s >= max(MIN_REPORTED_CPU_WAIT_S, MIN_REPORTED_CPU_WAIT_SHARE * downtime.lower)
@@ -264,7 +264,7 @@ def _record_shares(facts: Facts, sends: Timeline, findings: Findings) -> None:
     if (load_s := (facts.span.load_end - facts.span.load_begin) / 1e9) > 0:
         is_of_load = (sends.begin >= facts.span.load_begin) & (sends.begin <= facts.span.load_end)
         findings.metrics["acknowledged per s"] = round(int(np.count_nonzero(sends.succeeded & is_of_load)) / load_s, 1)
-    for phase, is_in_phase in _phase_masks(sends.begin, facts.windows).items():
+    for phase, is_in_phase in _phase_masks(sends.begin, facts.faults).items():
         if is_in_phase.any():
             findings.metrics[f"available {phase}"] = round(float(sends.succeeded[is_in_phase].mean()), 5)
 

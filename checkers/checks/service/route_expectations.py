@@ -204,7 +204,7 @@ class Obstructions:
         """
         key = (name_server, leader)
         if key not in self._ends_by_server_and_leader:
-            faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, name_server, leader)]
+            faults = [fault for fault in self._facts.faults if self._may_obstruct(fault, name_server, leader)]
             ends = [(self._obstructs_until(fault, name_server, leader), fault) for fault in faults]
             by_begin = [(fault.inject_begin, (end, fault)) for end, fault in ends]
             self._ends_by_server_and_leader[key] = RunningMaximum(by_begin, rank=itemgetter(0))

@@ -107,7 +107,7 @@ def _incomplete_event_doubts(facts: Facts) -> Iterator[str]:
     """Yield a reason for unreadable route events, and for each fault that does not record which links it cut."""
     if count := facts.observed.unreadable.get("route", 0):
         yield f"{count} route events could not be read"
-    for fault in facts.windows:
+    for fault in facts.faults:
         if has_unknown_cut(fault):
             yield f"{fault.kind} ({fault.id}) does not say what it cut, so name servers may be exempt"
 
@@ -291,7 +291,7 @@ class _RouteJudge:
         if group not in self._meta.groups or _any_answer_has_term(answers, group):
             return []
         nodes = set(self._meta.groups[group].nodes)
-        faults = [fault for fault in self._facts.windows if fault.touches(nodes)]
+        faults = [fault for fault in self._facts.faults if fault.touches(nodes)]
         promotion_times = [fault.inject_begin for fault in faults if fault.has_only(Effect.PROMOTES)]
         found = []
         for fault in faults:
@@ -357,10 +357,10 @@ class _RouteJudge:
     def _change_of_queues(self, earlier: Route, later: Route) -> RecordedFault | None:
         """Return the step that may have changed a topic's number of queues between two answers, or shortly before them.
         Once queues were added, a fault can also take them away again."""
-        if not requested_queue_counts(self._facts.windows, later.topic, later.time):
+        if not requested_queue_counts(self._facts.faults, later.topic, later.time):
             return None
         since = earlier.asked_at - self._allowed_lag_ns(earlier)
-        steps = [step for step in self._facts.cluster_windows if step.may_disturb_service()]
+        steps = [step for step in self._facts.cluster_faults if step.may_disturb_service()]
         return next((step for step in steps if step.inject_begin <= later.time and since <= end_of(step)), None)
 
     def _report_dead_brokers(self, group: str, answer: Route, listing: Listing | None) -> None:
@@ -383,7 +383,7 @@ class _RouteJudge:
         """Return the fault that killed a broker so long before a name server's answer that the broker's registration
         must have expired. None if there is no such fault, or if the broker may have been started again."""
         if node not in self._deaths_by_node:
-            self._deaths_by_node[node] = NodeDeaths(self._facts.windows, node)
+            self._deaths_by_node[node] = NodeDeaths(self._facts.faults, node)
         must_have_died_by = answer.asked_at - self._allowed_dead_listing_ns(answer)
         return self._deaths_by_node[node].cause_throughout(begin=must_have_died_by, end=answer.time)
 
@@ -398,7 +398,7 @@ class _RouteJudge:
         configured_count = self._meta.topics.get(answer.topic, {}).get(group)
         if listing is None or listing.queues is None or configured_count is None or listing.leader is None:
             return
-        if listing.queues in requested_queue_counts(self._facts.windows, answer.topic, answer.time):
+        if listing.queues in requested_queue_counts(self._facts.faults, answer.topic, answer.time):
             return
         if listing.queues != configured_count and answer.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(
             answer
@@ -541,15 +541,15 @@ CHECKER: Final = Checker(
 # --- Reads what the steps that change topics have asked for.
 
 
-def requested_queue_counts(windows: Iterable[RecordedFault], topic: str, until: int) -> set[int]:
+def requested_queue_counts(faults: Iterable[RecordedFault], topic: str, until: int) -> set[int]:
     """Return the numbers of queues that the plan had asked a topic to grow to by the time `until`.
 
     Failed requests count too, since they may have taken effect.
     """
     counts = set()
-    for window in windows:
-        if window.has(Effect.ADDS_PARTITIONS) and window.inject_begin <= until:
-            evidence = window.evidence.get("inject")
+    for fault in faults:
+        if fault.has(Effect.ADDS_PARTITIONS) and fault.inject_begin <= until:
+            evidence = fault.evidence.get("inject")
             request = evidence.get("request") if isinstance(evidence, Mapping) else None
             if isinstance(request, Mapping) and request.get("topic") == topic and type(request.get("value")) is int:
                 counts.add(request["value"])

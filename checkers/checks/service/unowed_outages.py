@@ -44,7 +44,7 @@ def unowed_outages(
         if long_ones := [one for one in outages if _overlap_ns(facts, one, spans) > longest_ns]:
             longest = _longest(long_ones)
             parts = clip_spans(spans, *longest.certain)
-            faults = faults_during(facts.windows, parts[0][0], parts[-1][1])
+            faults = faults_during(facts.faults, parts[0][0], parts[-1][1])
             causes = [one for one in faults if (one.has(*DEGRADES) if obstacle is Obstacle.DEGRADED else one.cut)]
             yield _as_json(expected.group, longest, obstacle.value, causes)
             is_any_named = True
@@ -59,7 +59,7 @@ def _outages_under_repeated_faults(
     than a grace period and `allowed_ns` in all."""
     clients = frozenset(facts.history.meta.clients)
     able = merge_spans((one.begin, one.end) for one in expected.periods if one.sure_clients == clients)
-    disturbing = [fault for fault in facts.windows if fault.may_disturb_service()]
+    disturbing = [fault for fault in facts.faults if fault.may_disturb_service()]
     for direction in Direction:
         longest_ns = allowed_ns + _grace_ns(facts, direction)
         outages = availability_of(facts).outages_of_group(expected.group, direction) if len(disturbing) > 1 else []
@@ -100,7 +100,7 @@ def blocked_restart_text(facts: Facts, group: str) -> str:
     if not facts.history.meta.claims.restarted_need_leader:
         return ""
     blocked_restarts = _BlockedRestarts(facts, group)
-    for fault in facts.cluster_windows:
+    for fault in facts.cluster_faults:
         if text := blocked_restarts.outage_text(fault):
             return text
     return ""

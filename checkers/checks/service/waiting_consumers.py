@@ -202,7 +202,7 @@ def _may_still_exist(facts: Facts) -> Mask:
 
 def _began_after_all_faults(facts: Facts, send_rows: Int) -> Mask:
     """Tell for each of these sends whether it began after the last fault of the cluster was healed."""
-    all_healed_at = max((fault.heal_end for fault in facts.cluster_windows), default=-1)
+    all_healed_at = max((fault.heal_end for fault in facts.cluster_faults), default=-1)
     sent_at: Int = facts.history.events.time[facts.history.sends.invoked[send_rows]]
     return sent_at > all_healed_at
 

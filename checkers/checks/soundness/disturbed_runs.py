@@ -23,7 +23,7 @@ ENOUGH_LOAD_NS: Final = 10_000_000_000
 def disturbed_faults(facts: Facts) -> Iterator[Anomaly]:
     """Yield a finding for each fault that a stall kept from meeting the planned load, or from following the step before
     it as closely as planned."""
-    for fault in facts.windows:
+    for fault in facts.faults:
         if stall := _stall_beside(facts, fault) or _stall_after_previous_step(facts, fault):
             text = (
                 f"{fault.mention} at {seconds_text(fault.inject_begin)} did not come as planned, since "
@@ -52,9 +52,9 @@ def _stall_after_previous_step(facts: Facts, fault: RecordedFault) -> RecordedSt
     for begin, end in merge_spans((stall.begin, stall.end + SETTLE_NS) for stall in stalls):
         if not end <= fault.disturbs_from < end + DECISIVE_NS:
             continue
-        steps = [(other.inject_begin, other.inject_end) for other in facts.windows if other is not fault]
+        steps = [(other.inject_begin, other.inject_end) for other in facts.faults if other is not fault]
         steps += [
-            (other.heal_begin, other.heal_end) for other in facts.windows if other.heal_seen and not other.permanent
+            (other.heal_begin, other.heal_end) for other in facts.faults if other.heal_seen and not other.permanent
         ]
         if any(since < end and begin - SETTLE_NS < until for since, until in steps):
             return next(stall for stall in stalls if stall.begin == begin)

@@ -20,7 +20,7 @@ from checkers.facts.faults.commands import failure_text
 from checkers.facts.faults.deployments import work_of_absent_member
 from checkers.facts.faults.fault_effects import HARMS_STORE, LOSES_DATA, Effect
 from checkers.facts.faults.fault_risks import fault_risks
-from checkers.facts.faults.fault_windows import Proof, skipped_faults, wanted_faults
+from checkers.facts.faults.nemesis_events import Proof, skipped_faults, wanted_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import Roll, rolls
 from checkers.facts.faults.user_faults import user_fault_failure
@@ -65,7 +65,7 @@ def check_fault_proof(facts: Facts) -> Record:
     Each helper adds one kind of finding. The result also counts the proven injections and healings.
     """
     findings = Findings(NAME, TITLE)
-    for fault in facts.windows:
+    for fault in facts.faults:
         _report_failed_injection(facts, findings, fault)
         _report_contradiction(facts, findings, fault)
         _report_disk_fault_without_data(facts, findings, fault)
@@ -85,15 +85,15 @@ def check_fault_proof(facts: Facts) -> Record:
     _report_unfinished_rolls(facts, findings)
     _report_unfilled_stores(facts, findings)
     _report_missing_faults(facts, findings)
-    findings.counts["faults"] = len(facts.windows)
-    findings.counts["injections proven"] = sum(map(_is_effective, facts.windows))
-    findings.counts["heals proven"] = sum(1 for fault in facts.windows if fault.healed is Proof.TRUE)
+    findings.counts["faults"] = len(facts.faults)
+    findings.counts["injections proven"] = sum(map(_is_effective, facts.faults))
+    findings.counts["heals proven"] = sum(1 for fault in facts.faults if fault.healed is Proof.TRUE)
     if facts.history.meta.skip_missed:  # the plan may skip faults, but at least one must take effect
         _report_skipped(facts, findings)
-    elif not facts.windows:
+    elif not facts.faults:
         findings.judged_nothing = "the run had no fault"
-    if facts.windows:
-        findings.coverage["faults"] = findings.counts["injections proven"] / len(facts.windows)
+    if facts.faults:
+        findings.coverage["faults"] = findings.counts["injections proven"] / len(facts.faults)
     return findings.record()
 
 
@@ -174,7 +174,7 @@ def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     required_count = facts.history.meta.gate_values().faults_with_risk
     if not lacks_risk([*risk_by_fault.values()], required_count):
         return
-    for fault in facts.windows:
+    for fault in facts.faults:
         risk = risk_by_fault.get(fault.id)
         if risk and risk.hit is not Hit.CLIENTS and risk.gap:  # `gap` says why no message was at risk
             findings.found(_undecided_finding(NOTHING_AT_RISK, f"{risk.name} tested no {noun} ({risk.gap})", fault))
@@ -184,7 +184,7 @@ def _proven_by_kind(facts: Facts) -> Counter[str]:
     """Count the faults that are proven and hit something, both by kind (`partition:halves`) and by family
     (`partition`). A rolling restart counts once, if it was completed or allowed to be skipped."""
     counts = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_roll_skipped(facts, roll))
-    for fault in (*facts.windows, *facts.idle.steps):
+    for fault in (*facts.faults, *facts.idle.steps):
         is_part_of_rolling_restart = bool(fault.roll)
         if fault.is_injection_proven and fault.has_hit and not is_part_of_rolling_restart:
             counts.update({fault.kind, fault.family})  # a set, since the two may be equal
@@ -211,7 +211,7 @@ def _report_unfinished_rolls(facts: Facts, findings: Findings) -> None:
 
 def _last_step_by_roll(facts: Facts) -> dict[str, RecordedFault]:
     """Return the last step of each rolling restart, by the id of the restart."""
-    return {step.roll: step for step in facts.windows if step.roll}  # later steps overwrite earlier ones
+    return {step.roll: step for step in facts.faults if step.roll}  # later steps overwrite earlier ones
 
 
 def _incomplete_roll_finding(facts: Facts, roll: Roll) -> Anomaly:
@@ -271,7 +271,7 @@ def _needs_no_healing(facts: Facts, fault: RecordedFault) -> bool:
 
 def has_effective_fault(facts: Facts) -> bool:
     """Tell whether any fault of a run is proven to have tested something."""
-    return any(map(_is_effective, facts.windows))
+    return any(map(_is_effective, facts.faults))
 
 
 def _report_skipped(facts: Facts, findings: Findings) -> None:
@@ -296,7 +296,7 @@ def _skip_text(event: Event) -> str:
 
 def _no_fault_finding(facts: Facts, skipped_count: int) -> Anomaly:
     """Return the finding for a run without a proven fault. Its text counts faults without an effect as skipped too."""
-    count = skipped_count + sum(bool(fault.no_effect) for fault in facts.windows)
+    count = skipped_count + sum(bool(fault.no_effect) for fault in facts.faults)
     text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
     return Anomaly("missing-fault", Severity.UNDECIDED, text)
 
@@ -328,7 +328,7 @@ def _report_idle_consumers(facts: Facts, findings: Findings) -> None:
     acknowledged a message."""
     history = facts.history
     # `fault.asked` is the target as the plan names it.
-    consumer_faults = [fault for fault in facts.windows if "consumer" in fault.asked and absent_hosts(history, fault)]
+    consumer_faults = [fault for fault in facts.faults if "consumer" in fault.asked and absent_hosts(history, fault)]
     are_client_hosts_recorded = bool(history.lab(EVENT))
     if consumer_faults and are_client_hosts_recorded and not _any_hit_working_consumer(facts, consumer_faults):
         for fault in consumer_faults:

@@ -23,8 +23,8 @@ from checkers.facts.faults.command_effects import disturbing_steps
 from checkers.facts.faults.crashes import CRASH, GROUP_CREATED, VANISHED, Crash, GroupCreation, Vanished
 from checkers.facts.faults.fault_effects import DEGRADES
 from checkers.facts.faults.fault_sizes import FaultSize
-from checkers.facts.faults.fault_windows import wanted_faults
 from checkers.facts.faults.group_changes import added_at, is_removed
+from checkers.facts.faults.nemesis_events import wanted_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import FAILED_START, HANG, ROLL, FailedStart, Hang, Roll, recorded_values
 from checkers.facts.faults.rivals import end_of, faults_during
@@ -232,7 +232,7 @@ def _require_planned_faults(facts: Facts, require: _ThresholdCheck) -> None:
 def _count_proven_steps(facts: Facts) -> Counter[str]:
     """Count the proven faults and idle steps, both by kind (`partition:halves`) and by family (`partition`)."""
     counts: Counter[str] = Counter()
-    for step in (*facts.windows, *facts.idle.steps):
+    for step in (*facts.faults, *facts.idle.steps):
         if step.is_injection_proven:
             counts.update({step.kind, step.family})  # a set, since the two may be equal
     return counts
@@ -316,7 +316,7 @@ def last_change(facts: Facts) -> int | None:
     """
     ends = [
         fault.heal_end if fault.heal_seen else fault.inject_end
-        for fault in facts.windows
+        for fault in facts.faults
         if fault.permanent or (fault.heal_seen and fault.heal_begin < facts.span.load_end)
     ]
     return max(ends, default=None)
@@ -339,7 +339,7 @@ def warm_up_end(facts: Facts) -> int:
     Earlier faults are skipped, and so is any fault that begins while a skipped one is still active.
     """
     skipped_faults_end = -1
-    for fault in facts.windows:  # in the order of injection
+    for fault in facts.faults:  # in the order of injection
         if fault.inject_begin >= max(facts.idle.first_load, skipped_faults_end):
             return fault.inject_begin
         skipped_faults_end = max(skipped_faults_end, fault.heal_end if fault.heal_seen else fault.inject_end)
@@ -420,7 +420,7 @@ def _require_send_to_each_topic(facts: Facts, is_acknowledged: Mask, require: _T
 
 def _require_sends_around_faults(facts: Facts, is_acknowledged: Mask, require: _ThresholdCheck) -> None:
     """Require enough acknowledged sends to each group before the first fault and, if load follows, after the last."""
-    if not facts.windows:
+    if not facts.faults:
         return
     last_fault_end = last_change(facts)
     does_load_follow = not recovers_while_idle(facts)
@@ -475,7 +475,7 @@ def _require_calls(facts: Facts, require: _ThresholdCheck) -> None:
         require, "send_ok", len(writes), required=history.meta.gate_values().send_ok, what="writes succeeded"
     )
     _require_successful_reads(history, require)
-    if facts.windows:
+    if facts.faults:
         _require_writes_around_faults(facts, history.events.time[writes], require)
 
 
@@ -528,12 +528,12 @@ def _indices_of_reading_calls(history: History) -> list[int]:
 def _faults_under_load(facts: Facts) -> list[RecordedFault]:
     """Return the faults of the cluster during which clients should have been active. Operators' commands are left out,
     since they may be over in an instant."""
-    return [window for window in facts.cluster_windows if not facts.idle.contains(window) and not window.is_command]
+    return [fault for fault in facts.cluster_faults if not facts.idle.contains(fault) and not fault.is_command]
 
 
 def _require_attempts(facts: Facts, require: _ThresholdCheck) -> None:
     """Require that clients attempted enough operations during each fault."""
-    if not facts.windows:
+    if not facts.faults:
         return
     required = facts.history.meta.gate_values().attempts_per_fault
     noun = "sends" if facts.history.meta.traits.sends_messages else "operations"
@@ -591,14 +591,14 @@ QUICK_SHARE_OF_TIMEOUT: Final = 0.5
 
 def scattered_timeout_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield an excuse without evidence if such sends exceed `info_ratio` while only small faults act."""
-    small = [fault for fault in facts.cluster_windows if _is_small(facts, fault)]
+    small = [fault for fault in facts.cluster_faults if _is_small(facts, fault)]
     if not small:
         return
     history = facts.history
     invoked, rows = np.unique(history.sends.invoked, return_index=True)  # a batch counts once
     ended_at = end_times(history, invoked)
     is_load = history.sends.is_from_workload[rows]
-    without_small = replace(facts, windows=tuple(fault for fault in facts.windows if fault not in small))
+    without_small = replace(facts, faults=tuple(fault for fault in facts.faults if fault not in small))
     is_counted = is_load & is_outside_faults(without_small, invoked, ended_at, is_load)
     is_counted &= ~is_outside_faults(facts, invoked, ended_at, is_load)
     sent_at = history.events.time[invoked[is_counted & _are_scattered(facts, rows, ended_at)]]
@@ -629,7 +629,7 @@ def _is_small(facts: Facts, fault: RecordedFault) -> bool:
     if fault.size is FaultSize.UNKNOWN:
         return True
     meta = facts.history.meta
-    concurrent = faults_during(facts.cluster_windows, fault.disturbs_from, end_of(fault))
+    concurrent = faults_during(facts.cluster_faults, fault.disturbs_from, end_of(fault))
     disturbed = {node for other in concurrent if other.may_disturb_service() for node in other.targets}
     keeps_majorities = all(
         meta.elects(name) == "majority" and len(set(group.electors) - disturbed) >= group.votes
@@ -779,7 +779,7 @@ def is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Ma
     # Moving an operation's beginning back has the same effect as extending every fault.
     begin = _minus_recovery_time(facts, events.time[invoked], is_send)
     meets_cluster_fault = inside_windows(facts, begin, end)
-    meets_client_fault = disturbed(facts.history, facts.windows, events.process[invoked], begin=begin, end=end)
+    meets_client_fault = disturbed(facts.history, facts.faults, events.process[invoked], begin=begin, end=end)
     return ~(meets_cluster_fault | meets_client_fault | _meets_machine_stall(facts, events.time[invoked], end))
 
 

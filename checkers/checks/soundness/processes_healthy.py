@@ -272,7 +272,7 @@ def _recent_fault_title(facts: Facts, node: str, time: int) -> str:
     if there is none. A fault ends when its restarted nodes are ready. A harmless one counts only on `node`."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     node_starts = restarts(facts)
-    for fault in reversed(facts.cluster_windows):
+    for fault in reversed(facts.cluster_faults):
         may_be_cause = fault.may_disturb_service() or (fault.size is not FaultSize.MILD and fault.touches([node]))
         if may_be_cause and fault.inject_begin <= time <= _recovered_at(fault, node_starts) + grace_ns:
             return fault.mention
@@ -292,7 +292,7 @@ def _recovered_at(fault: RecordedFault, node_starts: Sequence[tuple[str, int, in
 
 def _recent_command_title(facts: Facts, time: int) -> str:
     """Return the title of the last operator's command that ran at `time` or shortly before; "" if there is none."""
-    commands = (window for window in reversed(facts.windows) if window.is_command)
+    commands = (fault for fault in reversed(facts.faults) if fault.is_command)
     return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + MAX_EFFECT_DELAY_NS), "")
 
 
@@ -302,7 +302,7 @@ def _faults_at(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) 
     A permanent fault, such as a promotion, counts only during its injection: it explains no exit an hour later.
     """
     return [
-        fault for fault in facts.windows
+        fault for fault in facts.faults
         if fault.has(*effects) and fault.is_injection_proven and node in fault.targets
         and fault.inject_begin <= time <= (fault.inject_end if fault.permanent else fault.heal_end)
     ]  # fmt: skip

@@ -126,9 +126,7 @@ def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log
         last_ack=outcome.time,
         claims=facts.history.meta.claims,
         faults=tuple(
-            traced_fault(fault)
-            for fault in facts.cluster_windows
-            if fault.is_injection_proven and fault.touches([node])
+            traced_fault(fault) for fault in facts.cluster_faults if fault.is_injection_proven and fault.touches([node])
         ),
         crashes=traced_crashes(facts, [node]),
         logs={node: log},
@@ -152,7 +150,7 @@ def failed_start_traces(facts: Facts, verdict: Verdict, of_crashes: Sequence[Los
                 cause=FAILED_START,
                 first_sent=start.time,
                 last_ack=start.time,
-                faults=tuple(traced_fault(fault) for fault in facts.cluster_windows if fault.touches([start.node])),
+                faults=tuple(traced_fault(fault) for fault in facts.cluster_faults if fault.touches([start.node])),
                 nodes=(start.node,),
                 start_error=start.line,
             )
@@ -217,7 +215,7 @@ def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Record
     known = facts.history.meta.groups
     groups = [known[group]] if group in known else known.values()
     members = list(dict.fromkeys(node for each in groups for node in each.nodes))
-    return members, [fault for fault in facts.cluster_windows if fault.is_injection_proven and fault.touches(members)]
+    return members, [fault for fault in facts.cluster_faults if fault.is_injection_proven and fault.touches(members)]
 
 
 def traced_fault(fault: RecordedFault) -> TracedFault:

@@ -24,13 +24,13 @@ def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
     """The messages were waiting while a fault kept all consumers away beyond the idle limit, and none hit a server."""
     history = facts.history
     limit = facts.history.meta.claims.idle_limit
-    if limit is None or limit.age_s is None or facts.cluster_windows:
+    if limit is None or limit.age_s is None or facts.cluster_faults:
         return None
     last_sent = history.time_of(int(history.sends.invoked[loss.rows].max()))
     unreceived = np.setdiff1d(loss.rows, receipts(history)[0])
     first_passed = int(passed_by_consumers(history, facts.send_queue, unreceived).min(initial=NEVER))
     received_at = np.sort(history.events.time[history.reads.returned[receipts(history)[1]]])
-    for fault in (one for one in facts.windows if hits_consumer(history, one)):
+    for fault in (one for one in facts.faults if hits_consumer(history, one)):
         left, returned = gap_around(received_at, fault.heal_begin - 1)
         away_s = (min(returned, fault.heal_end) - max(left, fault.inject_begin)) / 1e9
         if away_s >= limit.age_s and last_sent <= returned and left < first_passed:

@@ -175,7 +175,7 @@ def _disk_fault_at_restart(facts: Facts, stop: RecordedFault, node: str) -> Reco
     node was restarted; None if there was none."""
     if destroys_disk(stop):  # the data is then gone whether or not the disk worked
         return None
-    for fault in facts.windows:
+    for fault in facts.faults:
         is_disk_fault = fault.has(Effect.FAILS_DISK) and fault.is_injection_proven and node in fault.targets
         stop_and_restart_times = (stop.inject_end, stop.heal_begin)
         if is_disk_fault and any(fault.inject_end <= instant <= fault.heal_begin for instant in stop_and_restart_times):

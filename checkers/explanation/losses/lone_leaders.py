@@ -69,7 +69,7 @@ def acknowledged_alone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     else:
         return None
     until = max(until, loss.last_ack)
-    cuts = tuple(window for window in facts.windows if window.loses_packets and window.covers(loss.sent))
+    cuts = tuple(step for step in facts.faults if step.loses_packets and step.covers(loss.sent))
     for node in followers:
         if not any(begin <= loss.sent and until <= end for begin, end in surely_disconnected(facts, loss.holder, node)):
             if (kill := _kill_of_follower(facts, loss, node, until)) is None:
@@ -87,7 +87,7 @@ def _kill_of_follower(facts: Facts, loss: Loss, node: str, until: int) -> Record
         return None
     if have_shrunk(facts, loss.group, [node], loss.sent):
         return None
-    kills = (fault for fault in facts.windows if fault.only_kills and node in fault.targets)
+    kills = (fault for fault in facts.faults if fault.only_kills and node in fault.targets)
     spans = surely_down(facts, node)
     for kill in (kill for kill in kills if kill.inject_begin <= loss.first_ack):
         if any(begin <= kill.inject_end <= until <= end for begin, end in spans):

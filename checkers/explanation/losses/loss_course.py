@@ -30,7 +30,7 @@ def course_of(facts: Facts, loss: Loss) -> LossCourse:
     """Return what happened between the sends of a loss and the first sign that its messages were missing."""
     first_sign = min(loss.missing_by, facts.span.end, loss.gone_by if loss.is_displaced else facts.span.end)
     missed_at = max(loss.last_ack, loss.last_read, first_sign)
-    proven = (fault for fault in facts.cluster_windows if fault.is_injection_proven)
+    proven = (fault for fault in facts.cluster_faults if fault.is_injection_proven)
     faults = [fault for fault in proven if fault.inject_begin <= missed_at and loss.sent <= fault.heal_end]
     possible = [leader for leader in leaderships(facts, loss.group) if leader.after <= missed_at <= leader.before]
     newest_term = max((leader.term for leader in possible), default=0)

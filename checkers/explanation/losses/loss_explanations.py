@@ -262,7 +262,7 @@ def disks_gone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     destroyed_disks = disks_lost(facts, loss, group.electors)
     if not 0 < fatal_count <= len(destroyed_disks):
         return None
-    disks = joined([f"{node} ({at(window.inject_begin)})" for node, window in destroyed_disks.items()])
+    disks = joined([f"{node} ({at(fault.inject_begin)})" for node, fault in destroyed_disks.items()])
     destroyed = f"disk of {disks} was" if len(destroyed_disks) == 1 else f"disks of {disks} were"
     meant = f"{capitalized(meta.words.an_acknowledgement)} meant {group.copies} of {len(group.electors)} copies"
     copies_sentence = f"{meant}, and then the {destroyed} destroyed."
@@ -277,15 +277,15 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     meta = facts.history.meta
     if not meta.traits.from_programs and not meta.invisible_ns:
         return None
-    proven = (window for window in facts.windows if window.is_injection_proven and window.inject_begin <= loss.gone_by)
+    proven = (fault for fault in facts.faults if fault.is_injection_proven and fault.inject_begin <= loss.gone_by)
     replicas = [node for one in meta.groups.values() for node in one.nodes]
-    later = [window for window in proven if window.inject_end >= loss.first_ack and window.touches(replicas)]
+    later = [fault for fault in proven if fault.inject_end >= loss.first_ack and fault.touches(replicas)]
     change = Remedy()
     sentences = []
     faults = []
     weaknesses = responsible_settings(meta, group)
     answer = capitalized(meta.words.an_acknowledgement)
-    takeover = next((window for window in later if window.has(Effect.LOSES_STORE, Effect.PROMOTES)), None)
+    takeover = next((fault for fault in later if fault.has(Effect.LOSES_STORE, Effect.PROMOTES)), None)
     if (setting := weaknesses.to_copy) is not None and takeover is not None:
         change = combined([change, setting.change])
         faults.append(takeover)
@@ -294,7 +294,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
             f"{answer} meant {at_most}{setting.copies} of {len(group.nodes)} copies"
             f"{setting.because}, which allows a loss by {takeover.phrase} at {at(takeover.inject_begin)}."
         )
-    power = next((window for window in later if window.has(Effect.LOSES_UNSYNCED)), None)
+    power = next((fault for fault in later if fault.has(Effect.LOSES_UNSYNCED)), None)
     if (setting := weaknesses.to_sync) is not None and power is not None:
         change = combined([change, setting.change])
         faults.append(power)
@@ -400,7 +400,7 @@ def _is_down(facts: Facts, node: str, time: int) -> bool:
 def evicted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A node dropped data for lack of memory after the messages were sent, and no fault can have taken them."""
     last_sent = facts.history.time_of(int(facts.history.sends.invoked[loss.rows].max()))
-    if facts.cluster_windows or last_eviction_ns(facts) < last_sent:
+    if facts.cluster_faults or last_eviction_ns(facts) < last_sent:
         return None
     change = facts.history.meta.claims.to_stop_eviction
     return LossExplanation("evicted", (f"{sent_text(loss)}.", eviction_text(facts)), change)
@@ -471,7 +471,7 @@ def _claim(facts: Facts, window: RiskWindow, group: GroupMeta, targets: Sequence
     """Return what an acknowledgement claims that the window has made impossible; empty if a setting may excuse it."""
     if window.stopped is Stopped.FSYNC:
         return "the disk" if group.is_synced else ""
-    is_promoted = any(fault.has(Effect.PROMOTES) and fault.inject_begin < window.end for fault in facts.windows)
+    is_promoted = any(fault.has(Effect.PROMOTES) and fault.inject_begin < window.end for fault in facts.faults)
     weakness = responsible_settings(facts.history.meta, group, is_promoted=is_promoted).to_copy
     copies = group.copies if weakness is None else weakness.copies
     reachable = len({*targets} & {*group.nodes}) if window.stopped is Stopped.OUTSIDE_REPLICATION else 1

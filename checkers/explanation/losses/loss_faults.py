@@ -53,7 +53,7 @@ def blames(facts: Facts, rows: Int) -> list[Blame]:
     if not len(rows):
         return []
     explained = _explained(facts)
-    store_losses = {window.id for window in facts.windows if window.has(*TAKES_COPIES)}
+    store_losses = {fault.id for fault in facts.faults if fault.has(*TAKES_COPIES)}
     return [
         explained.by_row.get(row)
         or explained.by_cause.get(cause)
@@ -68,8 +68,8 @@ def _explained(facts: Facts) -> _Explained:
         by_row: dict[int, Blame] = {}
         by_cause: dict[Cause, set[Blame]] = {}
         for part, explanation in parts:
-            named = sorted(explanation.faults, key=lambda window: window.inject_begin)
-            blame = Blame(tuple(dict.fromkeys(window.id for window in named)), is_proven=True)
+            named = sorted(explanation.faults, key=lambda step: step.inject_begin)
+            blame = Blame(tuple(dict.fromkeys(step.id for step in named)), is_proven=True)
             causes = loss_causes(facts, part.rows)
             blames_by_cause = {cause: blame if named else _by_time(facts, part, cause) for cause in set(causes)}
             by_row |= {row: blames_by_cause[cause] for row, cause in zip(part.rows.tolist(), causes, strict=True)}
@@ -86,7 +86,7 @@ def _explained(facts: Facts) -> _Explained:
 def _by_time(facts: Facts, part: Loss, cause: Cause) -> Blame:
     """Return the fault for messages whose explanation names none. It is proven if they are known to have been in a log
     that its change of term replaced or that it shortened, or on the only disk."""
-    early_enough = {window.id: window for window in facts.windows if window.inject_begin <= part.gone_by}
+    early_enough = {step.id: step for step in facts.faults if step.inject_begin <= part.gone_by}
     if (fault := early_enough.get(cause.fault)) is None:
         nearest = nearest_fault(facts, int(part.rows[-1]))
         return Blame((nearest,), is_proven=False) if cause.at and nearest in early_enough else _NO_FAULT
@@ -158,7 +158,7 @@ def _with_losses_by_level(facts: Facts, record: Record) -> Record:
 
 def _losses_by_fault_kind(facts: Facts, lost: Int) -> dict[str, int]:
     """Count lost sends by the kinds of the faults that caused the loss, such as {"kill and partition": 3}."""
-    kind_of = {window.id: window.kind for window in facts.windows}
+    kind_of = {step.id: step.kind for step in facts.faults}
     counts: Counter[str] = Counter()
     for blame in blames(facts, lost):
         kinds = dict.fromkeys(kind_of.get(fault, fault) for fault in blame.faults)

@@ -42,7 +42,7 @@ def totals(facts: Facts, messages: Iterable[MessageCause], outcome: str) -> list
     rows: dict[tuple[str, tuple[str, ...], tuple[tuple[str, str], ...]], list[int]] = {}
     for message in messages:
         rows.setdefault((message.name, message.faults, tuple(message.settings.items())), []).append(message.row)
-    struck = {window.id: window.inject_end for window in facts.windows}
+    struck = {fault.id: fault.inject_end for fault in facts.faults}
     causes = []
     for (name, faults, settings), mine in rows.items():
         age_s = None

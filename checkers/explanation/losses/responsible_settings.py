@@ -56,8 +56,8 @@ def responsible_settings(meta: Meta, group: GroupMeta, *, is_promoted: bool = Fa
 def weakness_of_copies(facts: Facts, loss: Loss, group: GroupMeta) -> Weakness | None:
     """Return what let the holder of lost messages acknowledge them before its successor had them; None if nothing."""
     is_promoted = any(
-        window.has(Effect.PROMOTES) and loss.holder in window.targets and window.inject_begin <= loss.last_ack
-        for window in facts.windows
+        fault.has(Effect.PROMOTES) and loss.holder in fault.targets and fault.inject_begin <= loss.last_ack
+        for fault in facts.faults
     )
     return responsible_settings(facts.history.meta, group, is_promoted=is_promoted).to_copy
 

@@ -90,7 +90,7 @@ def explain_by_uncopied_beginning(facts: Facts, loss: Loss, group: GroupMeta) ->
         f"{leader.node} took over without {pronoun(loss)} by {at(took_over.time)}.",
     )
     others = [node for node in group.nodes if node != leader.node]
-    proven = (fault for fault in facts.windows if fault.is_injection_proven)
+    proven = (fault for fault in facts.faults if fault.is_injection_proven)
     stops = (fault for fault in proven if fault.has(*STOPS_WORK) and fault.touches(others))
     in_time = [fault for fault in stops if copying.time <= fault.inject_end and fault.inject_begin <= took_over.time]
     return LossExplanation(BEGINNING_NOT_COPIED, story, faults=tuple(in_time[-1:]))
@@ -114,7 +114,7 @@ def _log_end(status: Status) -> int:
 def _may_have_lost_data(facts: Facts, node: str, begin: int, end: int) -> bool:
     """Tell whether a fault may have taken data from a node between two times."""
     harms = (
-        fault for fault in facts.windows if fault.has(*TAKES_COPIES, Effect.CORRUPTS_STORE) and fault.touches([node])
+        fault for fault in facts.faults if fault.has(*TAKES_COPIES, Effect.CORRUPTS_STORE) and fault.touches([node])
     )
     return any(fault.inject_begin <= end and begin <= fault.inject_end for fault in harms)
 
@@ -126,7 +126,7 @@ def _last_start_or_promotion(facts: Facts, nodes: Sequence[str], time: int) -> i
         """Tell whether a fault hit one of the nodes before that time."""
         return fault.touches(nodes) and fault.inject_end < time
 
-    faults = list(filter(is_earlier_hit, facts.windows))
+    faults = list(filter(is_earlier_hit, facts.faults))
     starts = [fault.heal_begin for fault in faults if fault.has(Effect.ENDS_PROCESS) and fault.heal_begin < time]
     promotions = [fault.inject_begin for fault in faults if fault.has(Effect.PROMOTES)]
     return max([0, *starts, *promotions])

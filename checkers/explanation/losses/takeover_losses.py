@@ -150,11 +150,11 @@ def _takeover_faults(
     ):
         return (fault,)
     return tuple(
-        window
-        for window in facts.windows
+        step
+        for step in facts.faults
         if absence.how != "behind"
-        and window.inject_end == absence.since
-        and (window.loses_packets or next_leader.node in window.targets)
+        and step.inject_end == absence.since
+        and (step.loses_packets or next_leader.node in step.targets)
     )
 
 
@@ -187,7 +187,7 @@ def _hindrances(facts: Facts, loss: Loss, lag: Lag) -> list[RecordedFault]:
     stop = fatal_fault(facts, loss)
     return [
         fault
-        for fault in facts.cluster_windows
+        for fault in facts.cluster_faults
         if fault is not stop and fault.is_injection_proven and fault.touches([loss.holder, lag.takeover.node])
         if fault.size is not FaultSize.MILD and not fault.has(*HARMLESS_EFFECTS, Effect.PROMOTES)
         if fault.inject_begin <= min(loss.first_ack + IN_FLIGHT_NS, loss.last_ack) and loss.first_ack <= fault.heal_end
@@ -242,7 +242,7 @@ def _absent_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
     if _may_have_lost_copies(facts, loss, group, until=leader.since):  # that would explain the loss as well
         return None
     stop = _stop_of_old_leader(facts, loss, until=leader.since)
-    for fault in reversed(facts.windows):
+    for fault in reversed(facts.faults):
         if _kept_down(fault, loss, leader) and _had_no_time_to_copy(facts, loss, leader, absence=fault, stop=stop):
             return _stale_leader_explanation(loss, leader, absence=fault, stop=stop)
     return None
@@ -360,12 +360,12 @@ def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanatio
         return None
     power_fault = next(
         (
-            window
-            for window in facts.windows
-            if window.has(Effect.LOSES_UNSYNCED)
-            and next_leader.node in window.targets
-            and may_have_taken(window, loss)
-            and window.inject_end - loss.first_ack <= UNSYNCED_NS
+            fault
+            for fault in facts.faults
+            if fault.has(Effect.LOSES_UNSYNCED)
+            and next_leader.node in fault.targets
+            and may_have_taken(fault, loss)
+            and fault.inject_end - loss.first_ack <= UNSYNCED_NS
         ),
         None,
     )

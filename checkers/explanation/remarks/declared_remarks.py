@@ -31,7 +31,7 @@ def planted_flaws_text(meta: Meta) -> str:
 
 def no_fault_text(facts: Facts, valid: Validity) -> str:
     """Return the limit of a valid verdict over a run of the lab in which nothing was broken."""
-    if valid is not Validity.VALID or facts.windows or facts.history.meta.started == Started():
+    if valid is not Validity.VALID or facts.faults or facts.history.meta.started == Started():
         return ""
     return "No fault was injected, so this run does not show what the cluster survives."
 

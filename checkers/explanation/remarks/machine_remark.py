@@ -59,7 +59,7 @@ def _may_prolong_downtimes(facts: Facts, stalls: Sequence[Span], downtimes_s: Se
     """Tell whether the trouble has met a downtime. Busy CPUs alone do not count, since an outage mostly waits for
     timers; recovery-time reports a node that waited for a CPU during one."""
     if any(_kill_clauses(facts)) or cpu_shortage(facts, facts.span.load_begin, facts.span.load_end).is_throttled:
-        return bool(facts.windows or downtimes_s)
+        return bool(facts.faults or downtimes_s)
     return any(from_s < end / 1e9 and begin / 1e9 < until_s for from_s, until_s in downtimes_s for begin, end in stalls)
 
 

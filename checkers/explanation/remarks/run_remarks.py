@@ -75,7 +75,7 @@ def _vendor_differences(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
 def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     yield Remark(RemarkKind.NO_FAULT, no_fault_text(facts, verdict.valid))
     ids = {row.id for row in verdict.fault_rows if row.no_risk}
-    if verdict.valid and (riskless := list(dict.fromkeys(one.phrase for one in facts.windows if one.id in ids))):
+    if verdict.valid and (riskless := list(dict.fromkeys(one.phrase for one in facts.faults if one.id in ids))):
         text = f"Nothing was at risk in {joined(riskless)}."
         yield Remark(RemarkKind.UNTESTED, text, general_text="Some faults put nothing at risk.")
     if verdict.has_messages:
@@ -118,7 +118,7 @@ def _tolerated_exits(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     health = verdict.record(CheckCode.PROCESSES_HEALTHY)
     if health is None or not health.valid:  # its findings name the exits
         return
-    for fault, nodes in exits_during_user_faults(facts.history, facts.windows):
+    for fault, nodes in exits_during_user_faults(facts.history, facts.faults):
         advice = "" if forbids_exits(fault) else " To forbid that, set targets_may_exit = False in its class Fault."
         ending = f"exited during {fault.kind}.{advice}"
         yield Remark(RemarkKind.CAVEAT, f"{joined(sorted(nodes))} {ending}", general_text=f"A node {ending}")
@@ -143,7 +143,7 @@ _GENERAL: Final = "Sends stayed down after the election"
 
 def _after_election_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     """Yield a remark about the longest such outage of each cause."""
-    phrases = {fault.id: fault.phrase for fault in facts.windows}
+    phrases = {fault.id: fault.phrase for fault in facts.faults}
     by_causes: dict[tuple[str, ...], dict[AfterElection, str]] = {}
     partial = {row.course.after_election for row in verdict.fault_rows if row.course and row.course.is_partial}
     for row in verdict.fault_rows:
@@ -208,7 +208,7 @@ def _operator_remarks(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
 def _declared_work(facts: Facts) -> Iterator[Remark]:
     """Yield what the system's own programs do after some kinds of faults, by its claim `operated_faults`."""
     claims = facts.history.meta.claims
-    for fault in facts.windows:
+    for fault in facts.faults:
         is_recorded = fault.has(Effect.PROMOTES) and not claims.by  # the lab's own procedure records its actions
         if not is_recorded and (text := claims.operated_faults.get(fault.family)):
             yield Remark(RemarkKind.OPERATOR, text)
@@ -266,10 +266,10 @@ UNSEEN_FAILOVER: Final = Remark(
 
 def _missing_failover(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     """Yield a remark if every replicated group has kept its leader through all faults, or nothing shows who led."""
-    if not facts.windows:
+    if not facts.faults:
         return
     leader_counts = []
-    first_fault_at = min(fault.inject_begin for fault in facts.windows)
+    first_fault_at = min(fault.inject_begin for fault in facts.faults)
     for name, group in facts.history.meta.groups.items():
         if len(group.nodes) <= 1:
             continue
@@ -279,10 +279,10 @@ def _missing_failover(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     if max(leader_counts, default=0) == 1:
         yield (
             NO_FAILOVER_NEEDED
-            if all(map(_is_served_cut, facts.windows, verdict.fault_rows, strict=False))
+            if all(map(_is_served_cut, facts.faults, verdict.fault_rows, strict=False))
             else NO_FAILOVER
         )
-    elif leader_counts and not any(leader_counts) and not any(fault.has(Effect.PROMOTES) for fault in facts.windows):
+    elif leader_counts and not any(leader_counts) and not any(fault.has(Effect.PROMOTES) for fault in facts.faults):
         yield UNSEEN_FAILOVER
 
 
@@ -304,7 +304,7 @@ def _downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield from _routing(facts)
     if waited := [row for row in outages if _needed_healing(facts, row, rows)]:
         yield _fault_length(facts, waited)
-    promotions_s = [fault.inject_begin / 1e9 for fault in facts.windows if fault.has(Effect.PROMOTES)]
+    promotions_s = [fault.inject_begin / 1e9 for fault in facts.faults if fault.has(Effect.PROMOTES)]
     spans_s = [(row.rto["certain"][0], row.rto["possible"][1] or math.inf) for row in outages if row.rto]
     if any(begin_s < at_s <= end_s for begin_s, end_s in spans_s for at_s in promotions_s):
         text = "The downtime includes the plan's delay before the promotion; an operator may need minutes."
@@ -324,7 +324,7 @@ def _fault_length(facts: Facts, rows: Sequence[FaultRow]) -> Remark:
         text = f"A synchronous pair takes no sends until both brokers are back, {ending}"
         return Remark(RemarkKind.FAULT_LENGTH, text, (Figure.DOWNTIME,))
     ids = {row.id for row in rows}
-    phrases = joined(list(dict.fromkeys(fault.phrase for fault in facts.windows if fault.id in ids)))
+    phrases = joined(list(dict.fromkeys(fault.phrase for fault in facts.faults if fault.id in ids)))
     text = f"Sends resumed only after the lab had ended {phrases}, {ending}"
     return Remark(RemarkKind.FAULT_LENGTH, text, (Figure.DOWNTIME,), f"Sends resumed only after the fault, {ending}")
 
@@ -363,7 +363,7 @@ def _needed_healing(facts: Facts, row: FaultRow, rows: Sequence[FaultRow]) -> bo
     has_lasted = row.course is not None and row.course.kind is CourseKind.DOWN_UNTIL_HEALING
     if not row.rto or not (has_lasted or row.rto["state"] == RecoveryState.AFTER_HEAL):
         return False
-    if row.rto.get("shared_with") and all(fault.id != row.id for fault in facts.cluster_windows):
+    if row.rto.get("shared_with") and all(fault.id != row.id for fault in facts.cluster_faults):
         return False  # a fault of clients has only coincided with the outage
     claims = facts.history.meta.claims
     same_outage = (row.id, *row.rto.get("shared_with", ()))

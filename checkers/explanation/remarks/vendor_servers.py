@@ -23,7 +23,7 @@ def vendor_differences(facts: Facts, folder: Path | None) -> VendorDifferences |
     if vendor is None or meta.flaws:
         return None
     brokers = [node for group in meta.groups.values() for node in group.nodes]
-    faults = [fault for fault in facts.windows if fault.touches(brokers)]
+    faults = [fault for fault in facts.faults if fault.touches(brokers)]
     met = [defect.id for defect in vendor.defects if all(_is_matched(pattern, faults) for pattern in defect.faults)]
     if not (vendor.weaker_promises or met):
         return None
@@ -51,6 +51,6 @@ def _real_command(options: Sequence[str], facts: Facts, folder: Path | None) -> 
     if words[:2] != ["lab", "run"]:
         return None
     words = on_real_cluster(words, meta)
-    if "--sudo" not in words and any(fault.has(*NEED_ROOT) for fault in facts.windows):
+    if "--sudo" not in words and any(fault.has(*NEED_ROOT) for fault in facts.faults):
         words.append("--sudo")
     return shlex.join([*words, *options])

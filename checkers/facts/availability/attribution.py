@@ -41,11 +41,11 @@ class Attribution:
     def __init__(self, facts: Facts) -> None:
         self._facts = facts
         self._meta = facts.history.meta
-        self._faults = [fault for fault in facts.windows if has_taken_effect(fault)]
+        self._faults = [fault for fault in facts.faults if has_taken_effect(fault)]
         self._injections = [fault.inject_begin for fault in self._faults]
         self._latest_ends = list(accumulate(map(fault_end, self._faults), max))
         self._groups_hit = {fault.id: groups_hit(self._meta, fault) for fault in self._faults}
-        self._of_cluster = {fault.id for fault in facts.cluster_windows}
+        self._of_cluster = {fault.id for fault in facts.cluster_faults}
 
     def attributed(self, outage: Outage) -> Outage:
         """Return an outage with its groups, its fault and the faults that met it, and dated from its fault."""

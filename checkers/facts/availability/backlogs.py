@@ -41,7 +41,7 @@ class Backlogs:
     def _consumer_faults(self) -> list[RecordedFault]:
         """The faults that kill, pause or cut off the host of a consumer."""
         history = self._facts.history
-        return [one for one in self._facts.windows if absent_hosts(history, one) and hits_consumer(history, one)]
+        return [one for one in self._facts.faults if absent_hosts(history, one) and hits_consumer(history, one)]
 
     def _spare_ns(self, wait: Outage, begin: int, end: int) -> int:
         """Return the longest part of a span in which one consumer polled, or was stopped by a fault."""
@@ -60,7 +60,7 @@ class Backlogs:
         if wait.timeline.requests is not Requests.MESSAGES or wait.fault is None:
             return False
         begin, end = wait.certain
-        if fault_end(wait.fault) >= begin or any(fault.covers(begin) for fault in self._facts.windows):
+        if fault_end(wait.fault) >= begin or any(fault.covers(begin) for fault in self._facts.faults):
             return False
         end = min([end, *(fault.inject_begin for fault in wait.other_faults if fault.inject_begin > begin)])
         return self._spare_ns(wait, begin, end) < max(min(MIN_OUTAGE_NS, end - begin), MIN_SPARE_SHARE * (end - begin))
@@ -83,7 +83,7 @@ def redelivery_exemption(facts: Facts, wait: Outage) -> Excuse | None:
     begin = wait.certain[0]
     if not load_end - NOTABLE_NS < begin or wait.possible[1] <= load_end:
         return None
-    if any(min(fault_end(fault), load_end) >= begin for fault in facts.windows):
+    if any(min(fault_end(fault), load_end) >= begin for fault in facts.faults):
         return None
     if not (events := _redelivery_evidence(facts, wait.timeline, at=begin)):
         return None
@@ -154,8 +154,8 @@ def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryA
     does not count as a fault here.
     """
     history = facts.history
-    # `windows` has all faults, and `cluster_windows` leaves out those that hit only clients.
-    faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
+    # `faults` has all faults, and `cluster_faults` leaves out those that hit only clients.
+    faults = [fault for fault in facts.faults if fault in facts.cluster_faults or hits_consumer(history, fault)]
     for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
         if was_in_flight.any() and not fault.is_command:
             yield _DeliveryAttempts(covers_send=was_in_flight, events=fault.ops)

@@ -69,7 +69,7 @@ def _has_push_consumers(facts: Facts) -> bool:
 
 def _are_clients_ever_stopped(facts: Facts) -> bool:
     """Tell whether any fault takes a client's host away, or changes which consumers run."""
-    return any(absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS) for fault in facts.windows)
+    return any(absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS) for fault in facts.faults)
 
 
 def waiting_timelines(facts: Facts) -> list[Timeline]:
@@ -148,7 +148,7 @@ def _consumption_of_group(facts: Facts, group: str, deliverable_at: Int) -> _Con
     # A message was provably stored if a consumer or the lab's final read got it.
     is_stored = (taken_at < NEVER) | facts.logs.in_final_read_by_value[message_id_by_send]
     unread = facts.lost.undecided  # of these, no fault can have lost those that were sent after all faults
-    healed_at = max((fault.heal_end for fault in facts.cluster_windows), default=-1)
+    healed_at = max((fault.heal_end for fault in facts.cluster_faults), default=-1)
     sent_at = facts.history.events.time[facts.history.sends.invoked[unread]]
     is_stored[unread] |= (sent_at > healed_at) & ~facts.retention.doubtful[message_id_by_send[unread]]
     is_past_retention = facts.retention.too_late[message_id_by_send]

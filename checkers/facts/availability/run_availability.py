@@ -42,7 +42,7 @@ class Availability:
         attribution, backlogs = Attribution(facts), Backlogs(facts)
         for timeline in filter(None, [*reversed(self.sends), *self.waits, self.reads]):  # queues before their groups
             self.by_timeline[timeline] = []
-            for outage in map(attribution.attributed, find_outages(timeline, facts.windows, load)):
+            for outage in map(attribution.attributed, find_outages(timeline, facts.faults, load)):
                 if timeline.direction is Direction.DELIVERY and self._is_explained(facts, backlogs, outage):
                     self.explained.append(outage)
                 elif backlogs.began_as_backlog(outage):

@@ -64,7 +64,7 @@ def _sends_of_load(facts: Facts) -> tuple[Timeline, Mask]:
     sends = _all_sends(facts)
     begin, end, answer = sends.begin, sends.end, sends.answer
     is_counted = history.sends.is_from_workload & (begin <= facts.span.load_end) & ~sends_of_new_clients(history)
-    for fault, is_hit in absences(history, facts.windows, history.sends.process):
+    for fault, is_hit in absences(history, facts.faults, history.sends.process):
         is_in_flight = is_hit & (begin < fault.inject_begin) & (end > fault.inject_begin)
         is_counted &= ~(is_hit & (begin >= fault.inject_begin) & (begin <= fault.heal_end))
         is_counted &= ~(is_in_flight & (fault.inject_begin - begin < MIN_OUTAGE_NS))
@@ -90,7 +90,7 @@ def group_timeline(facts: Facts, group: str) -> Timeline:
     is_to_group = queues_of(facts, group)[facts.send_queue]
     never_promises = not has_slave(facts, group) and group in groups_without_promises(facts)
     is_success = (facts.is_acknowledged_by_send | facts.weak) if never_promises else served_writes(facts)
-    is_client_down = disturbed(history, facts.windows, history.sends.process, begin=sends.begin, end=sends.begin)
+    is_client_down = disturbed(history, facts.faults, history.sends.process, begin=sends.begin, end=sends.begin)
     may_be_to_group = is_to_group | ((facts.send_queue < 0) & ~failed_at_other_group(facts, group))
     sends = replace(sends, place=group, answer=np.where(is_success & is_to_group, PROMISED, UNANSWERED))
     return sends.selected(may_be_to_group & (is_success | ~is_client_down))

@@ -11,7 +11,7 @@ from checkers.facts.causes.loss_parts import loss_parts
 from checkers.facts.facts import Facts
 from checkers.facts.faults.changed_settings import ChangedSettings, Safeguard, changed_settings
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import windows
+from checkers.facts.faults.nemesis_events import recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.leaders.leaderships import Leadership, leaderships
 from checkers.facts.queues.deliveries_under_way import UNDER_WAY_NS
@@ -103,8 +103,8 @@ def _last_change_before(facts: Facts, node: str, time: int) -> tuple[ChangedSett
     changes = [change for change in changed_settings(facts.history) if change.node == node]
     if not changes:
         return None
-    # The steps are read again, since `facts.windows` lacks the commands when a check is repeated without them.
-    step_by_id = {step.id: step for step in windows(facts.history, facts.span)}
+    # The steps are read again, since `facts.faults` lacks the commands when a check is repeated without them.
+    step_by_id = {step.id: step for step in recorded_faults(facts.history, facts.span)}
     for change in reversed(changes):
         step = step_by_id.get(change.fault)
         if step is not None and _earliest_change_time(step) <= time:
@@ -168,7 +168,7 @@ def unanswered_pops(facts: Facts, loss: Loss) -> list[RecordedFault]:
     last_ns = int(passed_by_consumers(facts.history, facts.send_queue, loss.rows).max())
     faults = []
     for begin, end in _first_failed_polls(facts):
-        for fault in (one for one in facts.windows if one.inject_begin <= end and begin <= one.heal_end):
+        for fault in (one for one in facts.faults if one.inject_begin <= end and begin <= one.heal_end):
             may_be_late = loss.next_leader is None and not fault.has(Effect.ENDS_PROCESS)
             executed_by = max(end, fault.heal_end + UNDER_WAY_NS) if may_be_late else end
             if begin <= last_ns and first_ns <= executed_by:

@@ -17,11 +17,11 @@ DISK_USAGE_MARGIN: Final = 0.05
 """Between two reports, disk usage may have peaked higher by this share of the disk."""
 
 
-def possible_cleanup(history: History, windows: Sequence[RecordedFault], statuses: Sequence[Status]) -> str:
+def possible_cleanup(history: History, faults: Sequence[RecordedFault], statuses: Sequence[Status]) -> str:
     """Return why the brokers of a group may have deleted old messages by themselves, such as "a disk may have been 85%
     full"; empty if they cannot have.
 
-    A log that lacks its beginning may then be no loss. `windows` are the run's faults, and `statuses` the reports of
+    A log that lacks its beginning may then be no loss. `faults` are the run's faults, and `statuses` the reports of
     the group's nodes.
     """
     claims = history.meta.claims
@@ -31,9 +31,9 @@ def possible_cleanup(history: History, windows: Sequence[RecordedFault], statuse
         return ""
     if claims.cleanup is None:  # earlier releases recorded the setting without its limits
         return "the run does not show how full the disks were"
-    if _greatest_possible_age_ns(history, windows) >= claims.cleanup.age_s * 1e9:
+    if _greatest_possible_age_ns(history, faults) >= claims.cleanup.age_s * 1e9:
         return f"messages got older than {claims.retention_setting} allows"
-    return _possible_lack_of_space(claims.cleanup, windows, statuses)
+    return _possible_lack_of_space(claims.cleanup, faults, statuses)
 
 
 def _greatest_possible_age_ns(history: History, faults: Sequence[RecordedFault]) -> int:
@@ -41,7 +41,7 @@ def _greatest_possible_age_ns(history: History, faults: Sequence[RecordedFault])
     return int(history.events.time[-1]) + largest_clock_error_ns(faults)
 
 
-def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[RecordedFault], statuses: Sequence[Status]) -> str:
+def _possible_lack_of_space(cleanup: Cleanup, faults: Sequence[RecordedFault], statuses: Sequence[Status]) -> str:
     """Return a clause that says why a full disk may have made these nodes delete old messages; empty if it cannot
     have."""
     if cleanup.disk_share is None:  # the disk usage at which brokers delete; None if they never do
@@ -50,7 +50,7 @@ def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[RecordedFault], 
     used_shares = [status.disk_used for status in statuses if status.disk_used is not None]
     if not used_shares:
         return "the run does not show how full the disks were"
-    had_disk_fault = any(fault.has(Effect.FAILS_DISK) and fault.touches(nodes) for fault in windows)
+    had_disk_fault = any(fault.has(Effect.FAILS_DISK) and fault.touches(nodes) for fault in faults)
     if had_disk_fault or max(used_shares) >= cleanup.disk_share - DISK_USAGE_MARGIN:
         return f"a disk may have been {cleanup.disk_share:.0%} full"
     return ""

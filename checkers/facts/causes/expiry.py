@@ -57,7 +57,7 @@ def _expiry_by_wrong_clock(queue: StoredMessages, expires_at: Int) -> Int:
 
     No result lies before the message's send or the first clock shift. Without a shift, all results are NEVER.
     """
-    faults = queue.windows
+    faults = queue.faults
     first_shift_at = min((fault.inject_begin for fault in faults if fault.has(Effect.SHIFTS_CLOCK)), default=NEVER)
     not_before = np.maximum(queue.sent_at, first_shift_at)
     earliest: Int = np.maximum(expires_at - largest_clock_error_ns(faults), not_before)

@@ -104,7 +104,7 @@ def _direct_faults(facts: Facts, group: str) -> list[RecordedFault]:
     names = {group}
     if group in facts.history.meta.groups:
         names.update(facts.history.meta.groups[group].nodes)
-    faults = [window for window in facts.windows if not window.is_command and window.touches(names)]
+    faults = [step for step in facts.faults if not step.is_command and step.touches(names)]
     strong = [fault for fault in faults if fault.size is not FaultSize.MILD]
     return [fault for fault in strong if not fault.has_only(Effect.PROMOTES)] or strong or faults
 
@@ -113,7 +113,7 @@ def _faults_affecting_group(facts: Facts, group: str) -> list[RecordedFault]:
     """Return the faults that may affect a broker group, directly or for example through a name server. Operators'
     commands are left out. For an unknown group, no fault can be ruled out."""
     meta = facts.history.meta
-    faults = [fault for fault in facts.cluster_windows if not fault.is_command]
+    faults = [fault for fault in facts.cluster_faults if not fault.is_command]
     return [fault for fault in faults if group not in meta.groups or group in groups_hit(meta, fault)]
 
 

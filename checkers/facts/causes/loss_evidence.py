@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.causes.loss_times import kept_only_elsewhere, surviving_sends
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import STOPS_WORK, TAKES_COPIES, Effect
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.leaders.leaderships import Leadership, leaderships
 from checkers.facts.queues.message_order import IN_FLIGHT_NS, receipts
@@ -103,8 +103,8 @@ def faults_in_reach(
 ) -> list[RecordedFault]:
     """Return the faults with one of these effects that hit one of these nodes and `may_have_taken` the messages, in the
     order of time."""
-    faults = [w for w in facts.windows if w.has(*effects) and w.touches(nodes) and may_have_taken(w, loss)]
-    return sorted(faults, key=lambda window: window.inject_begin)
+    faults = [w for w in facts.faults if w.has(*effects) and w.touches(nodes) and may_have_taken(w, loss)]
+    return sorted(faults, key=lambda fault: fault.inject_begin)
 
 
 def may_precede(leader: Leadership, gone_by: int, is_displaced: bool) -> bool:
@@ -256,14 +256,14 @@ def _survivors(facts: Facts, group: str) -> Int:
 def successor_from(facts: Facts, node: str, first_answer: int) -> Successor:
     """Return a node as the leader from its promotion on, or else from its first answer as the leader."""
     promoted = [
-        window
-        for window in facts.windows
-        if window.has(Effect.PROMOTES)
-        and node in window.targets
-        and window.is_injection_proven
-        and window.inject_begin <= first_answer
+        fault
+        for fault in facts.faults
+        if fault.has(Effect.PROMOTES)
+        and node in fault.targets
+        and fault.is_injection_proven
+        and fault.inject_begin <= first_answer
     ]
-    since = max((window.inject_end for window in promoted), default=first_answer)
+    since = max((fault.inject_end for fault in promoted), default=first_answer)
     return Successor(node, min(since, first_answer), bool(promoted))
 
 
@@ -346,9 +346,9 @@ def fatal_fault(facts: Facts, loss: Loss, effects: Collection[Effect] = STOPS_WO
 def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[str], since: int) -> list[RecordedFault]:
     """Return the proven faults with one of these effects that hit one of these nodes after the time `since`."""
     return [
-        window
-        for window in facts.windows
-        if window.has(*effects) and window.is_injection_proven and window.inject_end >= since and window.touches(nodes)
+        fault
+        for fault in facts.faults
+        if fault.has(*effects) and fault.is_injection_proven and fault.inject_end >= since and fault.touches(nodes)
     ]
 
 
@@ -376,7 +376,7 @@ def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Re
         if node not in fault.targets or not fault.heal_seen or _has_survivors(facts, loss.group, fault):
             continue
         later = proven_faults(facts, [Effect.ENDS_PROCESS], [node], fault.heal_end)
-        until = min((window.inject_end for window in later), default=int(NEVER))
+        until = min((step.inject_end for step in later), default=int(NEVER))
         if node not in reporting or have_shrunk(facts, loss.group, [node], fault.inject_begin, until):
             return fault, node
     return None
@@ -401,9 +401,9 @@ def is_topic_missing(facts: Facts, group: str, nodes: Sequence[str]) -> bool:
     return bool(missing) and all(missing.get(node) for node in nodes if node not in facts.drain.excluded)
 
 
-def destroys_disk(window: RecordedFault | None) -> bool:
+def destroys_disk(fault: RecordedFault | None) -> bool:
     """Tell whether a fault destroyed the disks of its targets. A node that merely leaves its group keeps its disk."""
-    return window is not None and window.has(Effect.LOSES_STORE)
+    return fault is not None and fault.has(Effect.LOSES_STORE)
 
 
 def disks_lost(facts: Facts, loss: Loss, nodes: Collection[str]) -> dict[str, RecordedFault]:
@@ -421,11 +421,11 @@ def may_have_lost_disk(facts: Facts, node: str, before: int, since: int) -> bool
     A fault from which the node had recovered before `since` destroyed only older data.
     """
     return any(
-        window.has(*TAKES_COPIES)
-        and window.touches([node])
-        and window.inject_begin <= before
-        and not (window.heal_seen and window.healed is Proof.TRUE and window.heal_end < since)
-        for window in facts.windows
+        fault.has(*TAKES_COPIES)
+        and fault.touches([node])
+        and fault.inject_begin <= before
+        and not (fault.heal_seen and fault.healed is Proof.TRUE and fault.heal_end < since)
+        for fault in facts.faults
     )
 
 

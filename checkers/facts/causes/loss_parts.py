@@ -36,14 +36,14 @@ def _parts(facts: Facts) -> list[Loss]:
     if not len(rows):
         return []
     times = loss_times(facts, rows)
-    windows = facts.windows
-    begins = sorted(w.inject_begin for w in windows)
-    ends = sorted(w.inject_end for w in windows)
+    faults = facts.faults
+    begins = sorted(w.inject_begin for w in faults)
+    ends = sorted(w.inject_end for w in faults)
     evidence = np.column_stack(
         [
             np.searchsorted(ends, times.stored),
             np.searchsorted(ends, times.gap_begin),
-            np.searchsorted(sorted(window.heal_end for window in windows), times.last_read),
+            np.searchsorted(sorted(fault.heal_end for fault in faults), times.last_read),
             np.searchsorted(begins, times.missing_by, side="right"),
             np.searchsorted(begins, times.gone_by, side="right"),
             times.last_read >= 0,

@@ -60,7 +60,7 @@ def is_promise_dropped(facts: Facts, group: str, intervals: Intervals) -> Mask:
     """Mark the intervals in which an operator's step had made a node of a group wait for fewer copies. The result's
     promise says so."""
     is_dropped = np.zeros(len(intervals.begin), dtype=bool)
-    for node, since, until in periods_with_fewer_copies(facts.history, facts.observed, facts.windows):
+    for node, since, until in periods_with_fewer_copies(facts.history, facts.observed, facts.faults):
         if node in replicas(facts, group):
             is_dropped |= (intervals.end >= since) & (intervals.begin <= until)
     return is_dropped
@@ -118,7 +118,7 @@ def _surely_in_sync(facts: Facts, leader: str, follower: str) -> list[Span]:
 def _surely_apart(facts: Facts, node: str, peer: str) -> list[Span]:
     """Return when neither of two nodes can have copied from the other: a link or the port for that was blocked."""
     hosts = {facts.history.meta.host_of(node), facts.history.meta.host_of(peer)}
-    blocks = (fault for fault in facts.windows if _is_block(facts, fault) and len(hosts & set(fault.targets)) == 2)
+    blocks = (fault for fault in facts.faults if _is_block(facts, fault) and len(hosts & set(fault.targets)) == 2)
     blocked = ((fault.inject_end, fault.heal_begin) for fault in blocks)
     return merge_spans([*surely_disconnected(facts, node, peer), *blocked])
 
@@ -144,7 +144,7 @@ def _first_chance_to_join(facts: Facts, group: str) -> int:
     if replaced_at and meta.elects(group) == "by-hand" and meta.abilities.has_name_servers:
         return replaced_at[0] - round(meta.progress.window_s * 1e9)
     effects = (Effect.LOSES_STORE, Effect.ADDS_MEMBER, Effect.RUNS_COMMAND, Effect.PROMOTES)
-    return min((step.inject_begin for step in facts.windows if step.has(*effects)), default=0)
+    return min((step.inject_begin for step in facts.faults if step.has(*effects)), default=0)
 
 
 def _component_sizes(is_linked: dict[tuple[int, int], Mask], is_up: Mask) -> Int:
@@ -167,7 +167,7 @@ def _surely_follows(facts: Facts, group: str, node: str, intervals: Intervals) -
 def fault_and_events(facts: Facts, events: Sequence[int], time: int) -> tuple[str | None, tuple[int, ...]]:
     """Return the id of the first fault that kept a node down or cut off at a time (or None), and the events of its
     injection together with these."""
-    for fault in facts.windows:
+    for fault in facts.faults:
         is_active = fault.inject_end <= time <= fault.heal_begin
         if is_active and (fault.cut or fault.has(*STOPS_WORK) or _is_block(facts, fault)):
             injection = (index for index in fault.ops if facts.history.time_of(index) < fault.heal_begin)

@@ -73,7 +73,7 @@ class QueueRemovals:
         `sightings` says when each message was last seen in the queue, and first seen to be missing."""
         self._queue = queue
         self._sightings = sightings
-        self._commands = removing_commands(queue.windows)
+        self._commands = removing_commands(queue.faults)
         self.allowed_from = _first_removable_at(queue, self._commands)
         self._command_by_message, self._command_end_by_message = self._suspected_commands_and_ends()
 
@@ -147,7 +147,7 @@ class QueueRemovals:
     def possible_losses(self) -> Iterator[tuple[RecordedFault, Mask]]:
         """Yield each fault or command (`step`) with a mask of the messages that it may have lost. Only messages that
         were in the queue at the time (exposed) count."""
-        for step in self._queue.windows:
+        for step in self._queue.faults:
             if hits_only_clients(self._queue.history, step):  # the queue is intact, but a consumer may drop messages
                 yield step, self._was_exposed_to(step) & self._may_be_dropped_by_consumer(step)
             elif self._queue.is_hit_by(step):  # it hit the queue's brokers: a suspect unless evidence clears it
@@ -254,7 +254,7 @@ def losses_hidden_by_limits(
     If nobody looked at the queue after such a step, a lost message cannot be told from one that expired later. `due`
     has for each message the time from which a retention limit may delete it.
     """
-    for step in queue.windows:
+    for step in queue.faults:
         hits_queue = not hits_only_clients(queue.history, step) and queue.is_hit_by(step)
         if hits_queue and not _was_inspected_after(queue, sightings, step):
             was_in_queue = (queue.sent_at <= step.inject_end) & (step.inject_begin < due)

@@ -27,7 +27,7 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.queues.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.queues.queue_logs import QueueLogs
 from checkers.facts.queues.stored_messages import StoredMessages
-from checkers.facts.service.client_absences import cluster_faults, hits_only_clients
+from checkers.facts.service.client_absences import hits_only_clients, without_client_faults
 from checkers.history.columns import NEVER, OK, History, Int, Mask, mask_of
 
 
@@ -89,15 +89,15 @@ class Retention:
         return [limits[number].setting for number in np.unique(self.limit[values]).tolist() if number >= 0]
 
 
-def judge_retention(history: History, windows: Sequence[RecordedFault], drain: Drain, logs: QueueLogs) -> Retention:
+def judge_retention(history: History, all_faults: Sequence[RecordedFault], drain: Drain, logs: QueueLogs) -> Retention:
     """Return which missing messages were deleted by a retention limit or an operator's command, and so are not lost.
 
-    `windows` are the run's faults and commands, and `drain` is its final read.
+    `all_faults` are the run's faults and commands, and `drain` is its final read.
     """
     result = _empty_retention(len(history.values))
     snapshots_by_queue = extents_by_queue(history)
-    faults = cluster_faults(history, windows)
-    for queue in _queues_to_judge(history, windows, drain, logs):
+    faults = without_client_faults(history, all_faults)
+    for queue in _queues_to_judge(history, all_faults, drain, logs):
         snapshots = snapshots_by_queue.get(history.queues[queue.queue_number], ())
         # This marks the deleted messages in `result`. Sightings say when each message was last there and first gone.
         _record_deletions_in_queue(result, queue, sightings_of(queue, snapshots, faults, earliest_expiry(queue)))
@@ -113,7 +113,7 @@ def _record_deletions_in_queue(result: Retention, queue: _QueueWithLimits, sight
     result.sightings.append((queue.values, sightings))  # kept to cite snapshots as evidence later
     if queue.history.meta.claims.limits:  # the topic has retention limits
         queue.judge_limits(result, sightings)
-    if removing_commands(queue.windows):
+    if removing_commands(queue.faults):
         _record_deletions_by_commands(result, queue, sightings)
     _mark_expiries_that_may_hide_losses(result, queue, sightings)  # an expiry may hide an earlier loss by a fault
 
@@ -150,9 +150,9 @@ def _empty_retention(count: int) -> Retention:
 
 
 def _queues_to_judge(
-    history: History, windows: Sequence[RecordedFault], drain: Drain, logs: QueueLogs
+    history: History, faults: Sequence[RecordedFault], drain: Drain, logs: QueueLogs
 ) -> Iterable[_QueueWithLimits]:
-    """Return the non-empty queues to examine for deletions by retention limits or by commands (among `windows`).
+    """Return the non-empty queues to examine for deletions by retention limits or by commands (among `faults`).
 
     Queues in which the broker keeps copies, such as retry queues, are left out. Runs of a user's own program are not
     examined.
@@ -160,10 +160,10 @@ def _queues_to_judge(
     if history.meta.traits.from_programs:
         return []
     retention_limits = history.meta.claims.limits
-    if not retention_limits and not removing_commands(windows):
+    if not retention_limits and not removing_commands(faults):
         return []
     numbers = np.flatnonzero(~logs.holds_duplicates_by_queue).tolist()
-    queues = (_QueueWithLimits(history, windows, drain, logs, number) for number in numbers)
+    queues = (_QueueWithLimits(history, faults, drain, logs, number) for number in numbers)
     return (queue for queue in queues if len(queue.values))  # one at a time, since each caches large arrays
 
 
@@ -373,7 +373,7 @@ class _QueueWithLimits(StoredMessages):
 
         `count_fell_at` has for each message when a snapshot that should have included it counted too few messages.
         """
-        first_command_at = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
+        first_command_at = min((command.inject_begin for command in removing_commands(self.faults)), default=NEVER)
         fell_early: Mask = sightings.count_fell_at < np.minimum(expires_at, first_command_at)
         return fell_early
 
@@ -430,7 +430,7 @@ class _QueueWithLimits(StoredMessages):
         from a consumer, and the queue's age or length limit may have been reached."""
         if not self.history.meta.claims.consuming_removes:  # not a work queue
             return np.zeros(len(self.values), dtype=bool)
-        last_healing = max((fault.heal_end for fault in self.windows), default=-1)
+        last_healing = max((fault.heal_end for fault in self.faults), default=-1)
         may_be_requeued = self.sent_at <= last_healing
         return may_be_requeued & ~self._is_in_last_read & self._may_have_reached_limit()
 
@@ -469,7 +469,7 @@ class _QueueWithLimits(StoredMessages):
         if not len(rows):
             return caught
         faults = [
-            fault for fault in self.windows if hits_consumer(history, fault) or not hits_only_clients(history, fault)
+            fault for fault in self.faults if hits_consumer(history, fault) or not hits_only_clients(history, fault)
         ]
         for caught_by_fault in under_way(history, faults, self.send_queue, rows):  # masks over `rows`
             caught |= caught_by_fault
@@ -480,7 +480,7 @@ class _QueueWithLimits(StoredMessages):
         system's redelivery timeout. It is 0 if no such fault ended after the send."""
         meta = self.history.meta
         deadlines = np.zeros(len(self.values), dtype=np.int64)
-        for fault in self.windows:
+        for fault in self.faults:
             if fault.touches(meta.clients):
                 redelivery = fault.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)
                 deadlines = np.where(self.sent_at <= fault.heal_end, np.maximum(deadlines, redelivery), deadlines)

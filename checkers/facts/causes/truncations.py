@@ -240,12 +240,12 @@ def _acknowledging_addresses(history: History, group: str) -> list[str | None]:
     return [history.nodes[number] if number >= 0 else None for number in address_numbers.tolist()]
 
 
-def _destroys_records(history: History, window: RecordedFault, group: GroupMeta) -> bool:
-    """Tell whether a fault (`window`) destroys records on a replica: it wipes the store, or drops unsynced data in a
+def _destroys_records(history: History, fault: RecordedFault, group: GroupMeta) -> bool:
+    """Tell whether a `fault` destroys records on a replica: it wipes the store, or drops unsynced data in a
     group whose replicas do not all fsync. The removal of a member destroys no committed record (Raft, section 6)."""
     claims = history.meta.claims
     do_all_sync = group.is_synced and (claims.synced or not claims.leader_synced)
-    return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not do_all_sync)
+    return fault.has(Effect.LOSES_STORE) or (fault.has(Effect.LOSES_UNSYNCED) and not do_all_sync)
 
 
 def _may_lose_committed_records(history: History, faults: tuple[RecordedFault, ...], name: str) -> bool:

@@ -65,7 +65,7 @@ def _steps_targeting_group(facts: Facts, group: str, *effects: Effect) -> list[R
     """Return the faults and other steps of the plan that have one of these effects and target a node of the group."""
     described = facts.history.meta.groups[group]
     nodes = {*described.nodes, *described.learners}
-    return [window for window in facts.windows if window.has(*effects) and not nodes.isdisjoint(window.targets)]
+    return [fault for fault in facts.faults if fault.has(*effects) and not nodes.isdisjoint(fault.targets)]
 
 
 def _acknowledgement_times(facts: Facts, group: str, wanted: Mask) -> Int:

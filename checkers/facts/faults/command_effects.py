@@ -36,7 +36,7 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
 
     A command such as a shell may run for a long time, so its times are narrowed to one grace period before the change.
     """
-    commands = [window for window in facts.windows if window.is_command]
+    commands = [fault for fault in facts.faults if fault.is_command]
     if not commands:
         return []
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
@@ -61,9 +61,9 @@ def _narrowed(command: RecordedFault, until: int, longest_ns: int) -> RecordedFa
 def disturbing_steps(facts: Facts) -> list[RecordedFault]:
     """Return the faults that disturb a node of the cluster, and the operators' commands that visibly changed it."""
     harmless = [Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]
-    # `cluster_windows` lists the faults and commands (steps) that act on the cluster.
+    # `cluster_faults` lists the faults and commands (steps) that act on the cluster.
     faults = [
-        step for step in facts.cluster_windows if not step.is_command and step.may_disturb_service(ignoring=harmless)
+        step for step in facts.cluster_faults if not step.is_command and step.may_disturb_service(ignoring=harmless)
     ]
     commands = [change.command for change in command_effects(facts)]
     return faults + commands
@@ -71,7 +71,7 @@ def disturbing_steps(facts: Facts) -> list[RecordedFault]:
 
 def _may_be_caused_by_fault(facts: Facts, change: _ClusterChange) -> bool:
     """Tell whether a fault at or shortly before a change of the cluster can have caused it."""
-    recent_faults = faults_in_reach(facts.cluster_windows, begin=change.time, end=change.time)
+    recent_faults = faults_in_reach(facts.cluster_faults, begin=change.time, end=change.time)
     suspects = [fault for fault in recent_faults if fault.may_disturb_service()]
     if change.node:  # the change is the exit of this node
         return any(fault.touches([change.node]) for fault in suspects)

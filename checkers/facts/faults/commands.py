@@ -48,13 +48,13 @@ class RecordedCommand(msgspec.Struct, frozen=True):
         return f" {reason}; {output}"
 
 
-def recorded_command(window: RecordedFault) -> RecordedCommand:
+def recorded_command(fault: RecordedFault) -> RecordedCommand:
     """Return the command line, output and `may_remove` of an operator's command that the plan ran.
 
     For any other fault, and for a damaged record, the result is empty, and so excuses no missing message.
     """
-    evidence = window.evidence.get("inject")
-    if not window.is_command or not isinstance(evidence, Mapping):
+    evidence = fault.evidence.get("inject")
+    if not fault.is_command or not isinstance(evidence, Mapping):
         return RecordedCommand()
     try:
         return msgspec.convert(evidence.get("command"), RecordedCommand)
@@ -72,6 +72,6 @@ def failure_text(command: RecordedFault) -> str:
     return f"{recorded.failure_text(reason)}."
 
 
-def removing_commands(windows: Sequence[RecordedFault]) -> list[RecordedFault]:
+def removing_commands(faults: Sequence[RecordedFault]) -> list[RecordedFault]:
     """Return the operators' commands that the test plan allows to remove messages: the consumed ones, or all."""
-    return [step for step in windows if recorded_command(step).may_remove in (CONSUMED, ALL)]
+    return [step for step in faults if recorded_command(step).may_remove in (CONSUMED, ALL)]

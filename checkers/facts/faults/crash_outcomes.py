@@ -113,7 +113,7 @@ def _other_exits(facts: Facts, recorded: Sequence[Crash]) -> Iterator[Crash]:
     for event in facts.history.lab("node-exit"):
         fields = event.value if isinstance(event.value, dict) else {}
         node = str(fields.get("node"))
-        active = [fault.id for fault in faults_during(facts.windows, event.time, event.time) if node in fault.targets]
+        active = [fault.id for fault in faults_during(facts.faults, event.time, event.time) if node in fault.targets]
         fault_id = str(fields.get("fault") or (active[-1] if active else ""))
         if (node, fault_id) not in known:
             yield Crash(node=node, fault=fault_id, index=event.index, time=event.time)
@@ -410,7 +410,7 @@ def _excuse_for_lost_metadata(
 
 def _is_survived_disk_failure(facts: Facts, fault: RecordedFault, crashes: Sequence[Crash]) -> bool:
     """Tell whether a fault only made a disk fail for a time, and none of these crashes hit its node meanwhile."""
-    overlapping_ids = {other.id for other in facts.windows if _faults_overlap(fault, other)}
+    overlapping_ids = {other.id for other in facts.faults if _faults_overlap(fault, other)}
     has_crashed = any(crash.node in fault.targets and crash.fault in overlapping_ids for crash in crashes)
     return fault.has_only(Effect.FAILS_DISK) and not has_crashed
 
@@ -470,14 +470,14 @@ def _can_lose_messages_on_kill(claims: Claims) -> bool:
 
 def _faults_begun_by(facts: Facts, time: int) -> list[RecordedFault]:
     """Return the faults of the cluster that had begun by a time, and have hit something."""
-    return [fault for fault in facts.cluster_windows if fault.has_hit and fault.inject_begin <= time]
+    return [fault for fault in facts.cluster_faults if fault.has_hit and fault.inject_begin <= time]
 
 
 def _has_lost_power(facts: Facts, crashes: Sequence[Crash]) -> bool:
     """Tell whether one of these crashes was a power cut, or came while a power cut kept its node down."""
-    power_cuts = [fault for fault in facts.windows if fault.has(Effect.LOSES_UNSYNCED)]
+    power_cuts = [fault for fault in facts.faults if fault.has(Effect.LOSES_UNSYNCED)]
     for crash in crashes:
-        causes = [fault for fault in facts.windows if fault.id == crash.fault]
+        causes = [fault for fault in facts.faults if fault.id == crash.fault]
         # If the cause is itself a power cut, it overlaps itself.
         if any(crash.node in cut.targets and _faults_overlap(cut, cause) for cause in causes for cut in power_cuts):
             return True

@@ -37,9 +37,9 @@ def member_changes(history: History, group: str | None = None) -> list[MemberCha
     return [change for change in changes if group in (None, change.group)]
 
 
-def deployments(windows: Sequence[RecordedFault]) -> list[RecordedFault]:
+def deployments(faults: Sequence[RecordedFault]) -> list[RecordedFault]:
     """Return the steps of the test plan that start, stop or reconfigure consumers."""
-    return [step for step in windows if step.has(Effect.CHANGES_CONSUMERS)]
+    return [step for step in faults if step.has(Effect.CHANGES_CONSUMERS)]
 
 
 def vacancies(history: History, group: str) -> Iterator[Vacancy]:

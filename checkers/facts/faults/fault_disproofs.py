@@ -10,21 +10,21 @@ from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integ
 from checkers.history.columns import NEVER
 
 
-def answers_while_down(facts: Facts, window: RecordedFault) -> list[Status]:
-    """Return the status answers that a process gave while a fault (`window`) should have kept it dead or paused.
+def answers_while_down(facts: Facts, fault: RecordedFault) -> list[Status]:
+    """Return the status answers that a process gave while a `fault` should have kept it dead or paused.
 
     Answers of a restarted process, which has another incarnation number, do not count.
     """
-    if not window.has(*SILENCES):
+    if not fault.has(*SILENCES):
         return []
     impossible: list[Status] = []
-    for node in window.targets:
-        healed_at = _earliest_resume_time(facts, window, node)
-        polls = facts.answers.statuses(node, window.inject_end, healed_at)
+    for node in fault.targets:
+        healed_at = _earliest_resume_time(facts, fault, node)
+        polls = facts.answers.statuses(node, fault.inject_end, healed_at)
         answers = [status for status in polls if status.time < healed_at]
         if not answers:
             continue
-        hit_incarnation = _incarnation_at(facts, node, window.inject_begin)
+        hit_incarnation = _incarnation_at(facts, node, fault.inject_begin)
         if hit_incarnation is not None:
             impossible += [status for status in answers if status.incarnation == hit_incarnation]
     return impossible
@@ -39,20 +39,20 @@ def _incarnation_at(facts: Facts, node: str, instant: int) -> str | None:
     return max(answers, key=lambda status: status.time).incarnation
 
 
-def answers_to_clients(facts: Facts, window: RecordedFault) -> list[tuple[int, int, str]]:
-    """Return the client operations that disprove a kill, destruction or pause (`window`), since its target answered
+def answers_to_clients(facts: Facts, fault: RecordedFault) -> list[tuple[int, int, str]]:
+    """Return the client operations that disprove a kill, destruction or pause, since its target answered
     them between the injection and any healing. Each is (invocation event, completion event, node).
 
     Nodes that may have restarted meanwhile are left out, since clients do not learn which process answers. So are
     messages pushed to consumers, which have no request time.
     """
-    if not window.has(*SILENCES):
+    if not fault.has(*SILENCES):
         return []
     disproving_operations: list[tuple[int, int, str]] = []
-    for node in window.targets:
-        healed_at = _earliest_resume_time(facts, window, node)
-        operations = facts.answers.operations(node, window.inject_end, healed_at)
-        if operations and _had_no_restart_during_fault(facts, window, node, healed_at):
+    for node in fault.targets:
+        healed_at = _earliest_resume_time(facts, fault, node)
+        operations = facts.answers.operations(node, fault.inject_end, healed_at)
+        if operations and _had_no_restart_during_fault(facts, fault, node, healed_at):
             disproving_operations += [(invoked, returned, node) for invoked, returned in operations]
     return sorted(disproving_operations)
 
@@ -62,7 +62,7 @@ def _earliest_resume_time(facts: Facts, fault: RecordedFault, node: str) -> int:
 
     That is when the next healing of any fault on this node begins, since each may start the node.
     """
-    healing_begin_times = (other.heal_begin for other in facts.windows if other.heal_seen and node in other.targets)
+    healing_begin_times = (other.heal_begin for other in facts.faults if other.heal_seen and node in other.targets)
     return min((fault.heal_begin, *(begin for begin in healing_begin_times if begin >= fault.inject_end)))
 
 
@@ -113,19 +113,19 @@ def _is_next_incarnation_at_most(answers: Sequence[_IncarnationAnswer], since: i
     return first.incarnation is not None and first.incarnation <= highest
 
 
-def answers_across_cut(facts: Facts, window: RecordedFault) -> list[Route]:
-    """Return the name servers' answers that disprove a network partition (`window`): a client's host asked and was
+def answers_across_cut(facts: Facts, fault: RecordedFault) -> list[Route]:
+    """Return the name servers' answers that disprove a network partition: a client's host asked and was
     answered while the link between the two should have been cut."""
-    if not window.cut:  # the cut (source, destination) pairs; None if they are unknown
+    if not fault.cut:  # the cut (source, destination) pairs; None if they are unknown
         return []
     return [
         route
         for route in facts.observed.routes
         if route.answered
         and route.source != SIDE_CHANNEL
-        and window.inject_end < route.asked_at
-        and route.time < window.heal_begin
-        and not window.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.name_server)))
+        and fault.inject_end < route.asked_at
+        and route.time < fault.heal_begin
+        and not fault.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.name_server)))
     ]
 
 

@@ -27,20 +27,20 @@ _EFFECTS_THAT_MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.A
 
 def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     """Return for each fault that took effect, by its id, what it hit and whether it put any message at risk."""
-    if not facts.windows or not _can_judge_risks(facts):
+    if not facts.faults or not _can_judge_risks(facts):
         return {}
     if facts.history.meta.traits.from_programs:  # `checkers.programs.risks` finds their other gaps
         risks = effective_faults(facts)
     else:
         assessor = _RiskAssessor(facts)
-        risks = {fault.id: assessor.risk_of(fault) for fault in facts.windows if _took_effect(fault)}
+        risks = {fault.id: assessor.risk_of(fault) for fault in facts.faults if _took_effect(fault)}
     return with_power_risks(facts, risks, partial(_acknowledged_at, facts))
 
 
 def effective_faults(facts: Facts) -> dict[str, FaultRisk]:
     """Return the name of each fault that took effect and what it hit, by its id. No gap is set."""
     assessor = _RiskAssessor(facts)
-    return {fault.id: assessor.without_gap(fault) for fault in facts.windows if _took_effect(fault)}
+    return {fault.id: assessor.without_gap(fault) for fault in facts.faults if _took_effect(fault)}
 
 
 def _can_judge_risks(facts: Facts) -> bool:
@@ -93,10 +93,10 @@ def _disturbs_nodes(step: RecordedFault) -> bool:
     return not step.is_command and not step.has(*HARMLESS_EFFECTS)
 
 
-def _refused_writes(window: RecordedFault) -> int | None:
-    """Return how many writes a full-disk fault (`window`) refused on all its targets; None if it did not count them."""
-    report_by_node = window.evidence.get("heal")
-    reports = [report_by_node.get(node) for node in window.targets] if isinstance(report_by_node, Mapping) else []
+def _refused_writes(fault: RecordedFault) -> int | None:
+    """Return how many writes a full-disk `fault` refused on all its targets; None if it did not count them."""
+    report_by_node = fault.evidence.get("heal")
+    reports = [report_by_node.get(node) for node in fault.targets] if isinstance(report_by_node, Mapping) else []
     counts = [report.get("refused_writes") for report in reports if isinstance(report, Mapping)]
     known = [count for count in counts if isinstance(count, int)]
     return sum(known) if known else None
@@ -118,17 +118,17 @@ class _RiskAssessor:
         self._sent_at = facts.history.events.time[facts.history.sends.invoked]
         self._first_send_ns = int(self._sent_at.min(initial=NEVER))
 
-    def risk_of(self, window: RecordedFault) -> FaultRisk:
+    def risk_of(self, fault: RecordedFault) -> FaultRisk:
         """Return which part of the system a fault hit, and, if it put no message at risk, the reason."""
-        risk = self.without_gap(window)
+        risk = self.without_gap(fault)
         if risk.hit is Hit.CLIENTS:
-            return replace(risk, gap=RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
-        return replace(risk, gap=self._why_nothing_at_risk(window))
+            return replace(risk, gap=RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(fault) else None)
+        return replace(risk, gap=self._why_nothing_at_risk(fault))
 
-    def without_gap(self, window: RecordedFault) -> FaultRisk:
+    def without_gap(self, fault: RecordedFault) -> FaultRisk:
         """Return a fault's name, and which part of the system it hit."""
-        hit = Hit.CLIENTS if hits_only_clients(self._history, window) else self._part_of_cluster_hit(window)
-        return FaultRisk(f"{window.phrase.removeprefix('the ')} at {window.inject_begin / 1e9:.1f} s", hit)
+        hit = Hit.CLIENTS if hits_only_clients(self._history, fault) else self._part_of_cluster_hit(fault)
+        return FaultRisk(f"{fault.phrase.removeprefix('the ')} at {fault.inject_begin / 1e9:.1f} s", hit)
 
     def _part_of_cluster_hit(self, fault: RecordedFault) -> Hit:
         """Return whether a fault disturbed brokers, the rest of the cluster, or no node at all."""
@@ -269,7 +269,7 @@ class _RiskAssessor:
             return False
         if fault.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP):
             return False
-        earlier = (other for other in self._facts.windows if other.inject_begin < fault.inject_begin)
+        earlier = (other for other in self._facts.faults if other.inject_begin < fault.inject_begin)
         return not any(earlier_fault.has(*_EFFECTS_THAT_MOVE_REPLICAS) for earlier_fault in earlier)
 
     @cached_property
@@ -278,7 +278,7 @@ class _RiskAssessor:
 
         It is the smaller of the counts at the injection's beginning and end, since consumers go on during a shutdown.
         """
-        faults = self._facts.windows
+        faults = self._facts.faults
         instants = [instant for fault in faults for instant in (fault.inject_begin, fault.inject_end)]
         least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
         return {fault.id: int(count) for fault, count in zip(faults, least, strict=True)}
@@ -329,7 +329,7 @@ def with_power_risks(
     """
     meta = facts.history.meta
     completed = dict(risks)
-    cuts = [fault for fault in facts.windows if fault.id in risks and fault.has(Effect.LOSES_UNSYNCED)]
+    cuts = [fault for fault in facts.faults if fault.id in risks and fault.has(Effect.LOSES_UNSYNCED)]
     if not cuts or meta.skip_missed or meta.claims.leader_synced:
         return completed
     times_by_group = {name: acknowledged_at(name) for name, group in meta.groups.items() if not group.is_synced}
@@ -362,7 +362,7 @@ def _allows_loss(facts: Facts, name: str, cuts: Sequence[RecordedFault], of_lead
     hit = [node for node in group.nodes if any(cut.touches([node]) for cut in cuts)]
     if len(hit) == len(group.nodes):
         return True
-    is_promoted = any(fault.has(Effect.PROMOTES) and fault.touches(group.nodes) for fault in facts.windows)
+    is_promoted = any(fault.has(Effect.PROMOTES) and fault.touches(group.nodes) for fault in facts.faults)
     leads_again = meta.elects(name) in ("by-hand", "never") and not is_promoted
     hits_leader = meta.elects(name) == "leaderless" or any(cut.id in of_leaders for cut in cuts)
     return hits_leader and (leads_again or len(hit) >= group.copies)

@@ -14,7 +14,7 @@ def added_at(facts: Facts, group: str) -> int:
     """Return when a broker group was added to the topic: 0 if it served it from the start, NEVER if it never did."""
     if not _starts_without_topic(facts, group):
         return 0
-    additions = (step for step in facts.windows if step.has(Effect.ADDS_GROUP) and step.is_injection_proven)
+    additions = (step for step in facts.faults if step.has(Effect.ADDS_GROUP) and step.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
     return min((step.inject_end for step in additions if step.touches(nodes)), default=int(NEVER))
 
@@ -26,7 +26,7 @@ def _starts_without_topic(facts: Facts, group: str) -> bool:
 
 def removed_at(facts: Facts, group: str) -> int:
     """Return when the proven removal of a group began; NEVER if the group stayed in service."""
-    removals = (step for step in facts.windows if step.has(Effect.REMOVES_GROUP) and step.is_injection_proven)
+    removals = (step for step in facts.faults if step.has(Effect.REMOVES_GROUP) and step.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
     return min((step.inject_begin for step in removals if step.touches(nodes)), default=int(NEVER))
 

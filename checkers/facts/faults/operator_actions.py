@@ -55,7 +55,7 @@ def _actions_of_healings(facts: Facts) -> Iterator[OperatorAction]:
     """Yield the starts that a healing needed beside undoing its fault. A supervisor needs no operator."""
     supervised = facts.history.meta.supervised
     failed = {(start.fault, start.node) for start in failed_starts(facts.history) if not start.awaited}
-    for fault in facts.windows:
+    for fault in facts.faults:
         evidence = fault.evidence.get("heal")
         nodes_by_action = {
             Action.RESTARTED: _restarted(evidence),

@@ -41,7 +41,7 @@ def _may_be_overridden(facts: Facts, takeover: Takeover) -> bool:
     """Tell whether anything before a takeover may have changed the rules of the election, or what it relies on."""
     history = facts.history
     forgetting = () if history.meta.claims.written else (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
-    earlier = (fault for fault in facts.windows if fault.inject_begin <= takeover.time)
+    earlier = (fault for fault in facts.faults if fault.inject_begin <= takeover.time)
     is_changed = any(change.time <= takeover.time for change in changed_settings(history))
     return is_changed or any(fault.has(*_OVERRIDING_EFFECTS, *forgetting) for fault in earlier)
 

@@ -72,11 +72,11 @@ class _LeaderTracker:
 
 def failovers_s(facts: Facts) -> dict[str, float]:
     """Return by fault id the seconds from a fault of a leader until another node said that it led."""
-    if not facts.windows:
+    if not facts.faults:
         return {}
     leaders_by_group = [leaderships(facts, group) for group in facts.history.meta.groups]
     seconds_by_fault = {}
-    for fault in facts.windows:
+    for fault in facts.faults:
         failover_at = _failover_at(facts, fault, leaders_by_group)
         if failover_at is not None:
             seconds_by_fault[fault.id] = round(max(0, failover_at - fault.inject_end) / 1e9, 3)
@@ -85,10 +85,10 @@ def failovers_s(facts: Facts) -> dict[str, float]:
 
 def faults_of_leaders(facts: Facts) -> set[str]:
     """Return the ids of the faults that hit a node while it led a group, whatever target the plan gave them."""
-    if not facts.windows:
+    if not facts.faults:
         return set()
     leaders_by_group = [leaderships(facts, group) for group in facts.history.meta.groups]
-    return {fault.id for fault in facts.windows if any(_hits_leader(leaders, fault) for leaders in leaders_by_group)}
+    return {fault.id for fault in facts.faults if any(_hits_leader(leaders, fault) for leaders in leaders_by_group)}
 
 
 def _earlier_count(leaders: list[Leadership], fault: RecordedFault) -> int:
@@ -102,7 +102,7 @@ def _hits_leader(leaders: list[Leadership], fault: RecordedFault) -> bool:
 
 def _failover_at(facts: Facts, fault: RecordedFault, leaders_by_group: list[list[Leadership]]) -> int | None:
     """Return when a leader that a fault hit was first replaced; None if none was before the next fault began."""
-    later_injections = (other.inject_begin for other in facts.windows if _supersedes(other, fault))
+    later_injections = (other.inject_begin for other in facts.faults if _supersedes(other, fault))
     next_fault_at = min(later_injections, default=int(NEVER))
     replacement_times = (_replaced_at(leaders, fault) for leaders in leaders_by_group)
     return min((time for time in replacement_times if time < next_fault_at), default=None)

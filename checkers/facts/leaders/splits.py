@@ -30,7 +30,7 @@ def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
     nodes = set(facts.history.meta.groups[group].nodes)
     if not facts.history.meta.claims.may_split or len(nodes) < 2:
         return []
-    spans = (_split_span(facts, group, fault) for fault in facts.windows if _hinders_communication(fault, nodes))
+    spans = (_split_span(facts, group, fault) for fault in facts.faults if _hinders_communication(fault, nodes))
     return [span for span in spans if span is not None]
 
 

@@ -61,7 +61,7 @@ def cpu_shortage(facts: Facts, begin: int, end: int) -> CpuShortage:
     for earlier, later in pairwise(limited):
         throttled_by_quota[later.quota] += later.throttled_ns - earlier.throttled_ns
     throttled_ns = throttled_by_quota.total()
-    limits = (fault for fault in facts.windows if fault.has(Effect.LIMITS_RESOURCES))
+    limits = (fault for fault in facts.faults if fault.has(Effect.LIMITS_RESOURCES))
     is_planned = any(fault.inject_begin < end and begin < fault.heal_end for fault in limits)
     pressure_ns = 0 if is_planned else readings[-1].pressure_ns - readings[0].pressure_ns
     quota = max(throttled_by_quota, key=throttled_by_quota.__getitem__, default=None)

@@ -39,7 +39,7 @@ def killed_nodes(facts: Facts) -> list[KilledNode]:
     killed = []
     for event in facts.history.lab(MEMORY_KILL):
         kill = msgspec.convert(event.value, MemoryKill)
-        limits = (fault for fault in facts.windows if fault.has(Effect.LIMITS_RESOURCES) and kill.node in fault.targets)
+        limits = (fault for fault in facts.faults if fault.has(Effect.LIMITS_RESOURCES) and kill.node in fault.targets)
         if any(fault.inject_begin <= event.time <= fault.heal_end for fault in limits):
             continue
         sampled_mb = _first_and_last_mb(facts, kill.node, event.time)

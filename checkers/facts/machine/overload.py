@@ -154,7 +154,7 @@ def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
 def _first_fault_or_pause_at(facts: Facts, last_operation: int) -> int:
     """Return the time of the first fault, pause of the load or trouble of the machine; else of the last operation."""
     first_load = facts.idle.first_load
-    fault_begins = [window.disturbs_from for window in facts.windows]
+    fault_begins = [fault.disturbs_from for fault in facts.faults]
     pause_begins = [since for since, _ in facts.idle.spans if since > first_load]
     stall_begins = [stall.begin for stall in recorded_stalls(facts) if stall.end > first_load]
     kills = [killed.time for killed in killed_nodes(facts)]

@@ -60,7 +60,7 @@ def _ends_of_elections(facts: Facts, stall: MachineStall, answers: Sequence[Stat
     """
     progress = facts.history.meta.progress
     window_ns = round(progress.window_s * 1e9)
-    actions = [time for fault in facts.cluster_windows for time in (fault.inject_begin, fault.heal_begin)]
+    actions = [time for fault in facts.cluster_faults for time in (fault.inject_begin, fault.heal_begin)]
     deadline = min([stall.end + round(progress.grace_s * 1e9), *(time for time in actions if time > stall.end)])
     first = bisect_left(answers, stall.begin - window_ns, key=_TIME)
     states: dict[tuple[str, str], tuple[str, int | None]] = {}

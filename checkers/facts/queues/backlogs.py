@@ -17,8 +17,8 @@ from checkers.results.risk import UNDER_WAY_NS
 
 def backlogs(facts: Facts) -> dict[str, int]:
     """Return by fault id how many acknowledged messages were waiting for a consumer when the fault began."""
-    counts = backlogs_at(facts, [fault.inject_begin for fault in facts.windows])
-    return {fault.id: int(count) for fault, count in zip(facts.windows, counts, strict=True)}
+    counts = backlogs_at(facts, [fault.inject_begin for fault in facts.faults])
+    return {fault.id: int(count) for fault, count in zip(facts.faults, counts, strict=True)}
 
 
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:

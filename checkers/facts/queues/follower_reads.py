@@ -13,7 +13,7 @@ def follower_reads(facts: Facts) -> dict[str, int]:
     """Return by fault id how many different messages the other nodes of a group delivered while the fault left it
     without a leader. Faults without such deliveries are left out, and so are groups that elect their leader."""
     meta = facts.history.meta
-    kills = [fault for fault in facts.windows if fault.has(Effect.ENDS_PROCESS)]
+    kills = [fault for fault in facts.faults if fault.has(Effect.ENDS_PROCESS)]
     counts: dict[str, int] = {}
     if not kills or meta.claims.successor != "by-hand":
         return counts

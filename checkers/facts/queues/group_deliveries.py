@@ -116,4 +116,4 @@ def undelivered_loss_count(facts: Facts) -> int | None:
 def client_kills(facts: Facts) -> list[RecordedFault]:
     """Return the kills of client hosts, in the order of their injection."""
     clients = set(facts.history.meta.clients)
-    return [window for window in facts.windows if window.only_kills and not clients.isdisjoint(window.targets)]
+    return [fault for fault in facts.faults if fault.only_kills and not clients.isdisjoint(fault.targets)]

@@ -11,7 +11,7 @@ import numpy as np
 
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.faults.commands import removing_commands
-from checkers.facts.faults.fault_windows import phases, windows
+from checkers.facts.faults.nemesis_events import phases, recorded_faults
 from checkers.history.columns import DRAIN, FAIL, HANDLE, MODE_SUBSCRIBE, OK, History, Int, Mask
 from checkers.history.event import Event
 
@@ -125,7 +125,9 @@ def _untrimmed_scope(event: Event) -> str | None:
 def _may_be_trimmed(history: History) -> bool:
     """Return whether a limit, a consumer or a command was allowed to remove the beginning of a log."""
     claims = history.meta.claims
-    return bool(claims.limits or claims.consuming_removes or removing_commands(windows(history, phases(history))))
+    return bool(
+        claims.limits or claims.consuming_removes or removing_commands(recorded_faults(history, phases(history)))
+    )
 
 
 def skipped_by_drains(history: History, positions: Mapping[int, Int]) -> dict[int, Int]:

@@ -76,7 +76,7 @@ def member_change_spans(facts: Facts) -> list[Span]:
     """Return the span of each fault that stopped or started clients, with the recovery time after it."""
     return [
         (fault.inject_begin, fault.heal_end + allowed_recovery_ns(facts.history.meta))
-        for fault in facts.windows
+        for fault in facts.faults
         if absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS)
     ]
 
@@ -106,7 +106,7 @@ def _may_be_one_fetch(facts: Facts, due_since: int, last_turn: int, allowed_ns: 
     recovery_ns = allowed_recovery_ns(facts.history.meta)
     return last_turn <= facts.span.load_begin + recovery_ns or any(
         fault.inject_begin - allowed_ns <= instant <= min(fault_end(fault), facts.span.load_end) + recovery_ns
-        for fault in facts.windows
-        if fault not in facts.cluster_windows or fault.may_disturb_service()
+        for fault in facts.faults
+        if fault not in facts.cluster_faults or fault.may_disturb_service()
         for instant in (due_since, last_turn)
     )

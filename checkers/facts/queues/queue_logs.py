@@ -487,18 +487,18 @@ def _clashing_rows(rows: _LogRows) -> Int:
 
 
 def queue_logs(
-    history: History, windows: tuple[RecordedFault, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
+    history: History, faults: tuple[RecordedFault, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
 ) -> QueueLogs:
     """Reconstruct the queues' logs from all reads and acknowledgements, as one table of (queue, offset, message). The
     table also says which rows must survive (guarantees).
 
     `drain` is the run's final read. `recreations` lists the queues that were deleted and created again; by default they
-    are derived from the faults (`windows`).
+    are derived from the `faults`.
     """
     reports = _ReportedOffsets(history, drain)  # what the brokers told the clients
     if recreations is None:
-        recreations = find_recreations(history, windows, reports.in_final_read_by_value)
-    return _as_queue_logs(reports, _offset_guarantees(reports, windows, recreations), recreations)
+        recreations = find_recreations(history, faults, reports.in_final_read_by_value)
+    return _as_queue_logs(reports, _offset_guarantees(reports, faults, recreations), recreations)
 
 
 def _as_queue_logs(

@@ -25,11 +25,11 @@ class StoredMessages:
     """
 
     def __init__(
-        self, history: History, windows: Sequence[RecordedFault], drain: Drain, logs: QueueLogs, number: int
+        self, history: History, faults: Sequence[RecordedFault], drain: Drain, logs: QueueLogs, number: int
     ) -> None:
         """Select the sends that the queue with this `number` is known to have stored."""
         self.history = history
-        self.windows = windows  # the faults and commands
+        self.faults = faults  # the faults and commands
         self.drain = drain  # the run's final read
         self.logs = logs
         self.queue_number = number

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from checkers.facts.faults.fault_effects import CHANGES_ROLES
-from checkers.facts.faults.fault_windows import Phases
+from checkers.facts.faults.nemesis_events import Phases
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.columns import History
 
@@ -34,7 +34,7 @@ class Notice:
     """How the monitoring noticed a fault. `alert` is the first alert that began with it, None if there is none;
     `doubt` is a text that says why this may be wrong, empty if it is clear."""
 
-    window: RecordedFault
+    fault: RecordedFault
     alert: Alert | None
     doubt: str = ""
 
@@ -46,16 +46,16 @@ class Notice:
         """
         if self.alert is None:
             return None
-        least_ns = max(0, self.alert.begin - self.window.inject_end)
-        most_ns = self.alert.begin - self.window.inject_begin
+        least_ns = max(0, self.alert.begin - self.fault.inject_end)
+        most_ns = self.alert.begin - self.fault.inject_begin
         return least_ns / 1e9, most_ns / 1e9
 
     def to_json(self) -> dict[str, Any]:
         """Return the fault and its first alert as JSON values. `after` is the alert's delay: [least, most] seconds."""
         after = self.after_s
         return {
-            "fault": self.window.id,
-            "title": self.window.title,
+            "fault": self.fault.id,
+            "title": self.fault.title,
             "after": None if after is None else [round(seconds, 3) for seconds in after],
             "alert": None if self.alert is None else self.alert.name,
             "text": "" if self.alert is None else self.alert.text,
@@ -80,11 +80,11 @@ def alerts(history: History) -> tuple[Alert, ...]:
 
 
 def notices(
-    all_alerts: Sequence[Alert], windows: Sequence[RecordedFault], span: Phases
+    all_alerts: Sequence[Alert], faults: Sequence[RecordedFault], span: Phases
 ) -> tuple[list[Notice], list[Alert]]:
-    """Match the monitoring's alerts to the faults (`windows`). Return each fault with its first alert, and separately
+    """Match the monitoring's alerts to the `faults`. Return each fault with its first alert, and separately
     the alerts during the load that no fault explains. Commands and planned changes of roles need no alert."""
-    faults_needing_alert = [fault for fault in windows if not fault.has_only(*CHANGES_ROLES) and not fault.is_command]
+    faults_needing_alert = [fault for fault in faults if not fault.has_only(*CHANGES_ROLES) and not fault.is_command]
     fault_notices = []
     for fault in faults_needing_alert:
         first_alert = _first_alert(fault, faults_needing_alert, all_alerts)
@@ -94,24 +94,24 @@ def notices(
             why_inconclusive = _why_inconclusive(fault, first_alert, faults_needing_alert, all_alerts)
         fault_notices.append(Notice(fault, first_alert, why_inconclusive))
     under_load = [alert for alert in all_alerts if _fired_under_load(alert, span)]
-    unexplained = [alert for alert in under_load if not _is_explained_by_fault(alert, windows)]
+    unexplained = [alert for alert in under_load if not _is_explained_by_fault(alert, faults)]
     return fault_notices, unexplained
 
 
-def _first_alert(window: RecordedFault, windows: Sequence[RecordedFault], all_alerts: Sequence[Alert]) -> Alert | None:
+def _first_alert(fault: RecordedFault, faults: Sequence[RecordedFault], all_alerts: Sequence[Alert]) -> Alert | None:
     """Return the first alert that began during a fault, or soon after its healing and before the next fault."""
-    later_injections = [later.inject_begin for later in windows if later.inject_begin > window.heal_end]
+    later_injections = [later.inject_begin for later in faults if later.inject_begin > fault.heal_end]
     next_injection = min(later_injections, default=math.inf)
-    latest_begin = window.heal_end + MAX_ALERT_DELAY_NS
+    latest_begin = fault.heal_end + MAX_ALERT_DELAY_NS
     for alert in all_alerts:
-        if window.inject_begin <= alert.begin <= latest_begin and alert.begin < next_injection:
+        if fault.inject_begin <= alert.begin <= latest_begin and alert.begin < next_injection:
             return alert
     return None
 
 
-def _is_explained_by_fault(alert: Alert, windows: Sequence[RecordedFault]) -> bool:
+def _is_explained_by_fault(alert: Alert, faults: Sequence[RecordedFault]) -> bool:
     """Tell whether an alert began during some fault, or within `MAX_AFTEREFFECT_DELAY_NS` of its healing."""
-    return any(fault.inject_begin <= alert.begin <= fault.heal_end + MAX_AFTEREFFECT_DELAY_NS for fault in windows)
+    return any(fault.inject_begin <= alert.begin <= fault.heal_end + MAX_AFTEREFFECT_DELAY_NS for fault in faults)
 
 
 def _fired_under_load(alert: Alert, span: Phases) -> bool:
@@ -124,19 +124,19 @@ def _fired_under_load(alert: Alert, span: Phases) -> bool:
 
 
 def _why_inconclusive(
-    window: RecordedFault, first: Alert | None, windows: Sequence[RecordedFault], all_alerts: Sequence[Alert]
+    fault: RecordedFault, first: Alert | None, faults: Sequence[RecordedFault], all_alerts: Sequence[Alert]
 ) -> str:
-    """Return why it is unclear whether the monitoring noticed a fault (`window`); "" if it is clear.
+    """Return why it is unclear whether the monitoring noticed a `fault`; "" if it is clear.
 
     Without a `first` alert, an older one may still have been firing. With one, another fault may have raised it.
     """
     if first is None:
         for alert in all_alerts:
-            had_ended = alert.end is not None and alert.end <= window.inject_begin
-            if alert.begin < window.inject_begin and not had_ended:
+            had_ended = alert.end is not None and alert.end <= fault.inject_begin
+            if alert.begin < fault.inject_begin and not had_ended:
                 return f"{alert.name} had begun before the fault and was still active"
         return ""
-    for other in windows:
-        if other.id != window.id and other.covers(first.begin):
+    for other in faults:
+        if other.id != fault.id and other.covers(first.begin):
             return f"the alert may belong to {other.mention}"
     return ""

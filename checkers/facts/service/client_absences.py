@@ -20,28 +20,28 @@ EVENT: Final = "client-threads"
 _PRODUCER_OR_CONSUMER: Final = re.compile(r"(isolate[-:])?(producer|consumer)s?(,.*)?")  # options may follow
 
 
-def stops_clients(window: RecordedFault) -> bool:
+def stops_clients(fault: RecordedFault) -> bool:
     """Tell whether a fault only kills or pauses processes, and so stops the clients on a host that it targets."""
-    return window.has_only(*SILENCES)
+    return fault.has_only(*SILENCES)
 
 
-def hit_user_program(window: RecordedFault) -> bool:
+def hit_user_program(fault: RecordedFault) -> bool:
     """Tell whether a fault hit a user's own program, and not the host that it names as its target."""
-    injection = window.evidence.get("inject")
+    injection = fault.evidence.get("inject")
     return isinstance(injection, Mapping) and "programs" in injection
 
 
-def hit_only_user_program(history: History, window: RecordedFault) -> bool:
+def hit_only_user_program(history: History, fault: RecordedFault) -> bool:
     """Tell whether a fault hit only a user's own program, while the lab's clients, which generate the load, ran on."""
-    return hit_user_program(window) and not history.meta.traits.from_programs
+    return hit_user_program(fault) and not history.meta.traits.from_programs
 
 
-def absent_hosts(history: History, window: RecordedFault) -> list[str]:
+def absent_hosts(history: History, fault: RecordedFault) -> list[str]:
     """Return the client hosts that a fault kills, pauses, or cuts off as producers or consumers."""
-    if hit_only_user_program(history, window):  # the lab's clients on that host ran on
+    if hit_only_user_program(history, fault):  # the lab's clients on that host ran on
         return []
-    if stops_clients(window) or _isolates_clients(window):
-        return [host for host in window.targets if host in history.meta.clients]
+    if stops_clients(fault) or _isolates_clients(fault):
+        return [host for host in fault.targets if host in history.meta.clients]
     return []
 
 
@@ -50,17 +50,17 @@ def _isolates_clients(fault: RecordedFault) -> bool:
     return fault.has(Effect.CUTS_NETWORK) and bool(_PRODUCER_OR_CONSUMER.fullmatch(fault.asked))
 
 
-def hits_only_clients(history: History, window: RecordedFault) -> bool:
+def hits_only_clients(history: History, fault: RecordedFault) -> bool:
     """Tell whether a fault takes clients away and leaves the cluster alone."""
-    if window.has_only(Effect.CHANGES_CONSUMERS) or hit_only_user_program(history, window):
+    if fault.has_only(Effect.CHANGES_CONSUMERS) or hit_only_user_program(history, fault):
         return True
-    client_targets = absent_hosts(history, window)
-    return bool(client_targets) and len(client_targets) == len(window.targets)
+    client_targets = absent_hosts(history, fault)
+    return bool(client_targets) and len(client_targets) == len(fault.targets)
 
 
-def cluster_faults(history: History, windows: Sequence[RecordedFault]) -> tuple[RecordedFault, ...]:
-    """Return the faults (`windows`) without those that hit only clients."""
-    return tuple(fault for fault in windows if not hits_only_clients(history, fault))
+def without_client_faults(history: History, faults: Sequence[RecordedFault]) -> tuple[RecordedFault, ...]:
+    """Return the `faults` without those that hit only clients."""
+    return tuple(fault for fault in faults if not hits_only_clients(history, fault))
 
 
 def runs_on(history: History, processes: Int, hosts: Sequence[str]) -> Mask:
@@ -82,21 +82,19 @@ def _threads_on(history: History, host: str) -> Iterator[int]:
                 yield thread
 
 
-def absences(
-    history: History, windows: Sequence[RecordedFault], processes: Int
-) -> Iterator[tuple[RecordedFault, Mask]]:
+def absences(history: History, faults: Sequence[RecordedFault], processes: Int) -> Iterator[tuple[RecordedFault, Mask]]:
     """Yield each fault that kills, pauses or cuts off clients, with a mask of the `processes` that it hits."""
-    for fault in windows:
+    for fault in faults:
         if hosts := absent_hosts(history, fault):
             yield fault, runs_on(history, processes, hosts)
 
 
-def disturbed(history: History, windows: Sequence[RecordedFault], processes: Int, begin: Int, end: Int) -> Mask:
+def disturbed(history: History, faults: Sequence[RecordedFault], processes: Int, begin: Int, end: Int) -> Mask:
     """Mark the operations during which a fault may have killed, paused or cut off their own client.
 
     `processes`, `begin` and `end` have one element for each operation.
     """
     is_disturbed = np.zeros(len(processes), dtype=bool)
-    for fault, is_hit in absences(history, windows, processes):
+    for fault, is_hit in absences(history, faults, processes):
         is_disturbed |= is_hit & (begin <= fault.heal_end) & (end > fault.inject_begin)
     return is_disturbed

@@ -81,18 +81,18 @@ class ClientWaits:
 
     def _baseline_end(self) -> int:
         """Return until when the normal rate is measured: the first fault, or the load's end if no load preceded it."""
-        first_fault_at = min([self.load_end, *(fault.inject_begin for fault in self._facts.windows)])
+        first_fault_at = min([self.load_end, *(fault.inject_begin for fault in self._facts.faults)])
         return first_fault_at if first_fault_at > self._facts.idle.first_load else self.load_end
 
-    def loaded_span(self, window: RecordedFault) -> Span:
+    def loaded_span(self, fault: RecordedFault) -> Span:
         """Return the span from a fault's injection to its healing, cut off at the end of the load; it may be empty."""
-        return window.inject_end, max(window.inject_end, min(window.heal_begin, self.load_end))
+        return fault.inject_end, max(fault.inject_end, min(fault.heal_begin, self.load_end))
 
-    def under_way(self, window: RecordedFault) -> int:
+    def under_way(self, fault: RecordedFault) -> int:
         """Count the sends that began during a fault, and the earlier ones that it held up."""
-        began_after_injection = self._send_begins >= window.inject_end
-        began_before_healing = self._send_begins <= window.heal_begin
-        return int(np.count_nonzero(began_before_healing & (began_after_injection | self._is_held_up_by(window))))
+        began_after_injection = self._send_begins >= fault.inject_end
+        began_before_healing = self._send_begins <= fault.heal_begin
+        return int(np.count_nonzero(began_before_healing & (began_after_injection | self._is_held_up_by(fault))))
 
     def _is_held_up_by(self, fault: RecordedFault) -> Mask:
         """Mark the sends that had not ended at a fault's injection, and were not acknowledged before its healing."""
@@ -100,11 +100,11 @@ class ClientWaits:
         is_acknowledged_early: Mask = self._is_ok & (self._send_ends < fault.heal_begin)
         return (self._send_ends > fault.inject_end) & ~is_acknowledged_early
 
-    def held_back(self, window: RecordedFault) -> int:
+    def held_back(self, fault: RecordedFault) -> int:
         """Estimate how many sends a fault prevented: the normal rate times how long the average client was blocked."""
         if not self._facts.history.meta.time_limit_ns:  # earlier releases did not record until when sends were due
             return 0
-        blocked_ns = sum(self._mean_client_wait_ns(self._send_waits, span) for span in self._active_spans(window))
+        blocked_ns = sum(self._mean_client_wait_ns(self._send_waits, span) for span in self._active_spans(fault))
         return int(self.rate * blocked_ns / SECOND)
 
     def _active_spans(self, fault: RecordedFault) -> list[Span]:

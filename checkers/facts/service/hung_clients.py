@@ -30,10 +30,10 @@ def hung_calls(facts: Facts) -> list[HungCall]:
 def _was_healthy(facts: Facts, call: HungCall) -> bool:
     """Tell whether the cluster served others by the middle of the wait, and had no fault from then on."""
     middle = (call.t_since + call.time) // 2
-    if any(fault.inject_begin <= call.time and middle <= end_of(fault) for fault in facts.windows):
+    if any(fault.inject_begin <= call.time and middle <= end_of(fault) for fault in facts.faults):
         return False
     sends = facts.history.sends
     acknowledged_at = facts.history.events.time[sends.returned[sends.type == OK]]
-    healings = (end_of(fault) for fault in facts.windows if fault.inject_begin <= call.time)
+    healings = (end_of(fault) for fault in facts.faults if fault.inject_begin <= call.time)
     calm_from = max([call.t_since, *healings])
     return call.probed or bool(((calm_from < acknowledged_at) & (acknowledged_at <= middle)).any())

@@ -28,20 +28,20 @@ def merge_spans(spans: Iterable[Span]) -> list[Span]:
     return merged
 
 
-def is_process_fault(window: RecordedFault) -> bool:
+def is_process_fault(fault: RecordedFault) -> bool:
     """Tell whether a fault acts on processes."""
-    return window.has(*STOPS_WORK)
+    return fault.has(*STOPS_WORK)
 
 
-def has_unknown_cut(window: RecordedFault) -> bool:
+def has_unknown_cut(fault: RecordedFault) -> bool:
     """Tell whether a network fault does not record which hosts it separated."""
-    return window.has(Effect.CUTS_NETWORK) and window.cut is None
+    return fault.has(Effect.CUTS_NETWORK) and fault.cut is None
 
 
 def surely_down(facts: Facts, node: str) -> list[Span]:
     """Return the spans in which a node certainly did not run. Each begins with a proven fault that stopped it, and ends
     when any such fault of the node is healed or the node answers again."""
-    node_faults = [fault for fault in facts.windows if is_process_fault(fault) and node in fault.targets]
+    node_faults = [fault for fault in facts.faults if is_process_fault(fault) and node in fault.targets]
     healing_times = [fault.heal_begin for fault in node_faults if fault.heal_seen]
     return merge_spans(
         (fault.inject_end, _surely_down_until(facts, node, fault, healing_times))
@@ -76,17 +76,17 @@ def surely_disconnected(facts: Facts, node: str, peer: str) -> list[Span]:
     a = facts.history.meta.host_of(node)
     b = facts.history.meta.host_of(peer)
     return merge_spans(
-        (window.inject_end, window.heal_begin)
-        for window in facts.windows
-        if window.is_injection_proven and window.cut and ((a, b) in window.cut or (b, a) in window.cut)
+        (fault.inject_end, fault.heal_begin)
+        for fault in facts.faults
+        if fault.is_injection_proven and fault.cut and ((a, b) in fault.cut or (b, a) in fault.cut)
     )
 
 
-def last_effect(window: RecordedFault) -> int:
+def last_effect(fault: RecordedFault) -> int:
     """Return the last instant at which a fault may have an effect: the end of its healing, or the end of a one-time
     action such as a promotion. Any other fault lasts for ever (`NEVER`)."""
-    if window.heal_seen:  # a healing was recorded
-        return window.heal_end
-    needs_no_healing = window.permanent  # `permanent`: the lab never undoes it
-    is_one_time_action = needs_no_healing and not is_process_fault(window)  # a destroyed node stays down
-    return window.inject_end if is_one_time_action else int(NEVER)
+    if fault.heal_seen:  # a healing was recorded
+        return fault.heal_end
+    needs_no_healing = fault.permanent  # `permanent`: the lab never undoes it
+    is_one_time_action = needs_no_healing and not is_process_fault(fault)  # a destroyed node stays down
+    return fault.inject_end if is_one_time_action else int(NEVER)

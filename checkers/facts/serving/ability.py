@@ -71,9 +71,9 @@ class _Timeline:
     def __init__(self, facts: Facts, group: str) -> None:
         # A moderate delay or a brief fault causes no lasting outage. A fault with `to=` impairs links and not nodes.
         brief = brief_faults(facts, group)
-        faults = [fault for fault in facts.windows if fault.size is not FaultSize.MODERATE and fault.id not in brief]
+        faults = [fault for fault in facts.faults if fault.size is not FaultSize.MODERATE and fault.id not in brief]
         self._link_faults = [fault for fault in faults if _impaired_links(facts, fault)]
-        self._facts = replace(facts, windows=tuple(fault for fault in faults if not _impaired_links(facts, fault)))
+        self._facts = replace(facts, faults=tuple(fault for fault in faults if not _impaired_links(facts, fault)))
         self._group = group
         self._meta = facts.history.meta
         self._elects = self._meta.elects(group)
@@ -217,7 +217,7 @@ class _Timeline:
         if self._elects not in ("by-hand", "never"):
             return starting
         appointed_at = max((step.inject_end for step in self._promotions if step.inject_end <= state.begin), default=0)
-        wipes = (fault for fault in self._facts.windows if fault.has(Effect.LOSES_STORE) and leader in fault.targets)
+        wipes = (fault for fault in self._facts.faults if fault.has(Effect.LOSES_STORE) and leader in fault.targets)
         is_wiped = any(appointed_at <= fault.inject_begin <= state.begin for fault in wipes)
         rivals = self._leaders.rivals_at(state.begin) - state.down - starting
         entries = [self._meta.host_of(name) for name in (*self._meta.entry_nodes(), *self._meta.clients)]

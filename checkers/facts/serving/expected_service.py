@@ -30,7 +30,7 @@ class ExpectedService:
         self.periods = ability(facts, group, end if until is None else min(end, until))
         self._members = participants(facts, group, at=facts.span.load_begin).with_voters(replacements(facts, group))
         self._producer_hosts = producer_hosts(facts)
-        self._faults = [fault for fault in facts.windows if fault.may_disturb_service()]
+        self._faults = [fault for fault in facts.faults if fault.may_disturb_service()]
         self._elections = elections(facts, group)
         brief = brief_faults(facts, group)
         self._restarts_of_grace = [

@@ -40,7 +40,7 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
     """Divide a span of time wherever a fault of these nodes and hosts begins or ends. Return for each part which of
     them may be down, degraded or cut off."""
     wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
-    faults = [fault for fault in facts.windows if _may_disturb(fault, wanted)]
+    faults = [fault for fault in facts.faults if _may_disturb(fault, wanted)]
     absences = _node_absences(facts, wanted)  # (node, exited at, ready again at)
     states = []
     for since, until in pairwise(_instants_of_change(faults, absences, begin, end)):
@@ -88,48 +88,48 @@ def _only_cuts_links(fault: RecordedFault) -> bool:
 
 
 def _instants_of_change(
-    windows: Iterable[RecordedFault], outages: Iterable[tuple[str, int, int]], begin: int, end: int
+    faults: Iterable[RecordedFault], outages: Iterable[tuple[str, int, int]], begin: int, end: int
 ) -> list[int]:
     """Return the sorted times from `begin` to `end` at which the cluster's state may change, including these two.
 
-    `windows` are the faults, and `outages` has (node, exited at, ready again at).
+    `faults` are the faults, and `outages` has (node, exited at, ready again at).
     """
     instants = {begin, end}
-    for window in windows:
-        instants.update((window.inject_begin, window.inject_end, window.heal_begin, window.heal_end))
+    for fault in faults:
+        instants.update((fault.inject_begin, fault.inject_end, fault.heal_begin, fault.heal_end))
     for _, exited, ready in outages:
         instants.update((exited, ready))
     return sorted(instant for instant in instants if begin <= instant <= end)
 
 
-def _stopped_nodes(windows: Iterable[RecordedFault]) -> frozenset[str]:
+def _stopped_nodes(faults: Iterable[RecordedFault]) -> frozenset[str]:
     """Return the nodes whose processes these faults keep from working."""
-    return frozenset(node for window in windows if is_process_fault(window) for node in window.targets)
+    return frozenset(node for fault in faults if is_process_fault(fault) for node in fault.targets)
 
 
-def _degraded_names(facts: Facts, windows: Iterable[RecordedFault], names: Iterable[str]) -> frozenset[str]:
+def _degraded_names(facts: Facts, faults: Iterable[RecordedFault], names: Iterable[str]) -> frozenset[str]:
     """Return those of the nodes and hosts that these faults make work badly, directly or through their host."""
-    targets = {target for window in windows if window.has(*DEGRADES) for target in window.targets}
+    targets = {target for fault in faults if fault.has(*DEGRADES) for target in fault.targets}
     return frozenset(name for name in names if name in targets or facts.history.meta.host_of(name) in targets)
 
 
-def _cut_pairs(windows: Iterable[RecordedFault]) -> frozenset[tuple[str, str]]:
+def _cut_pairs(faults: Iterable[RecordedFault]) -> frozenset[tuple[str, str]]:
     """Return the ordered pairs of hosts between which these faults drop packets."""
-    return frozenset(pair for window in windows for pair in window.cut or ())
+    return frozenset(pair for fault in faults for pair in fault.cut or ())
 
 
-def _faults_with_unknown_targets(windows: Iterable[RecordedFault]) -> tuple[str, ...]:
+def _faults_with_unknown_targets(faults: Iterable[RecordedFault]) -> tuple[str, ...]:
     """Return the ids of the faults whose records do not say which nodes or links they hit."""
-    return tuple(window.id for window in windows if _has_unknown_targets(window))
+    return tuple(fault.id for fault in faults if _has_unknown_targets(fault))
 
 
-def _has_unknown_targets(window: RecordedFault) -> bool:
-    """Tell whether the record of a fault (`window`) fails to say what it hit.
+def _has_unknown_targets(fault: RecordedFault) -> bool:
+    """Tell whether the record of a `fault` fails to say what it hit.
 
     A fault that stops or slows nodes must list them in `targets`. Any other fault must list the pairs of hosts that it
     disconnected in `cut`, or else its effect counts as unknown.
     """
-    acts_on_nodes = is_process_fault(window) or window.has(*DEGRADES)
+    acts_on_nodes = is_process_fault(fault) or fault.has(*DEGRADES)
     if acts_on_nodes:
-        return not window.targets
-    return not window.cut
+        return not fault.targets
+    return not fault.cut

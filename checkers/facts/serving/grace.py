@@ -49,7 +49,7 @@ def _end_of_back_off(facts: Facts, time: int) -> int:
     """
     if facts.history.meta.tcp != "linux":
         return time
-    healed = (fault for fault in facts.windows if fault.cut and fault.heal_seen and fault.heal_begin <= time)
+    healed = (fault for fault in facts.faults if fault.cut and fault.heal_seen and fault.heal_begin <= time)
     ends = (cut.heal_end + min(cut.heal_end - cut.disturbs_from, LONGEST_BACK_OFF_NS) for cut in healed)
     return max([time, *ends])
 
@@ -62,7 +62,7 @@ def elections(facts: Facts, group: str) -> list[Leadership]:
 def brief_faults(facts: Facts, group: str) -> set[str]:
     """Return the ids of the pauses and cuts from which a group has nothing to recover: they were too short for a
     timeout, no election followed, and no other fault began within two timeouts."""
-    begins = sorted(fault.disturbs_from for fault in facts.windows)
+    begins = sorted(fault.disturbs_from for fault in facts.faults)
 
     def is_brief(fault: RecordedFault) -> bool:
         is_silence = fault.heal_seen and fault.has_only(Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK)
@@ -71,7 +71,7 @@ def brief_faults(facts: Facts, group: str) -> set[str]:
         quiet_until = fault.disturbs_from + 2 * SHORTEST_TIMEOUT_NS
         return bisect_left(begins, quiet_until) - bisect_left(begins, fault.disturbs_from) == 1
 
-    brief = [fault for fault in facts.windows if is_brief(fault)]
+    brief = [fault for fault in facts.faults if is_brief(fault)]
     reported = elections(facts, group) if brief else []
 
     def has_election(fault: RecordedFault) -> bool:
@@ -84,5 +84,5 @@ def brief_faults(facts: Facts, group: str) -> set[str]:
 def client_recoveries(facts: Facts) -> list[Span]:
     """Return the times of the faults that stop or isolate a client, each with the time for redeliveries after it."""
     redelivery_ns = round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
-    faults = (fault for fault in facts.windows if absent_hosts(facts.history, fault))
+    faults = (fault for fault in facts.faults if absent_hosts(facts.history, fault))
     return merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in faults)

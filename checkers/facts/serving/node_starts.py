@@ -7,7 +7,7 @@ from typing import Final
 
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.observations import Status
 from checkers.facts.service.serving_conditions import Span, is_process_fault, last_effect, merge_spans
@@ -62,7 +62,7 @@ def _ready_without_polls(facts: Facts, node: str, exited_at: int) -> int:
     if answers := [route for route in routes if route.answered and route.asked_at > exited_at]:
         complete = (one for one in answers if sum(bool(it.leader) for it in one.groups.values()) >= len(meta.groups))
         return min([answers[0].time + round(meta.routing.up_s * 1e9), *(route.time for route in complete)])
-    healed = (fault for fault in facts.windows if node in fault.targets and fault.healed is Proof.TRUE)
+    healed = (fault for fault in facts.faults if node in fault.targets and fault.healed is Proof.TRUE)
     ends = [fault.heal_end for fault in healed if fault.covers(exited_at) and is_process_fault(fault)]
     return max(ends) + round(meta.start_s * 1e9) if ends else int(NEVER)
 
@@ -85,7 +85,7 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
     ready. That time is capped by `Meta.start_s`."""
     polls = _polls_by_node(facts)
     starting = []
-    for fault in facts.windows:
+    for fault in facts.faults:
         for node in _nodes_started_by_healing(fault):
             ready_at = _restart_ready_at(facts, fault, polls.get(node, []))
             if ready_at is not None and ready_at > fault.heal_end:
@@ -149,13 +149,13 @@ def _earliest_join_time(facts: Facts, started_at: int) -> int:
 
 def _disrupted_spans(facts: Facts) -> list[Span]:
     """Return the disjoint spans of the run in which some node of the cluster may have been down or cut off."""
-    faults = [fault for fault in facts.cluster_windows if is_process_fault(fault) or fault.loses_packets]
+    faults = [fault for fault in facts.cluster_faults if is_process_fault(fault) or fault.loses_packets]
     run_end = facts.span.end
     return merge_spans((fault.inject_begin, min(last_effect(fault), run_end)) for fault in faults)
 
 
-def _nodes_that_gave_up(window: RecordedFault) -> list[str]:
+def _nodes_that_gave_up(fault: RecordedFault) -> list[str]:
     """Return the nodes that the healing restarted because they had given up, for example over a failed disk."""
-    evidence = window.evidence.get("heal")
+    evidence = fault.evidence.get("heal")
     node_names = evidence.get("gave_up") if isinstance(evidence, dict) else None
-    return [node for node in node_names if node in window.targets] if isinstance(node_names, list) else []
+    return [node for node in node_names if node in fault.targets] if isinstance(node_names, list) else []

@@ -97,7 +97,7 @@ def _spans_owing_election(facts: Facts, group: str) -> Iterator[tuple[int, int]]
     """Yield the spans in which a group had a quorum and was seen to have no leader, whatever happened to the name
     servers and the clients. They take no part in an election, so their faults do not excuse its absence."""
     meta = facts.history.meta
-    if meta.elects(group) != "majority" or not facts.windows or not facts.observed.statuses:
+    if meta.elects(group) != "majority" or not facts.faults or not facts.observed.statuses:
         return
     for period in _judged_periods(facts, group, for_deliveries=False):
         members = participants(facts, group, at=period[0])

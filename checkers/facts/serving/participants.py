@@ -119,7 +119,7 @@ def end_of_requests(facts: Facts, *, for_deliveries: bool) -> int:
 def promotions(facts: Facts, group: str) -> list[RecordedFault]:
     """Return the promotions of a group's nodes by an operator."""
     nodes = (*facts.history.meta.groups[group].nodes, *replacements(facts, group))
-    return [window for window in facts.windows if window.has(Effect.PROMOTES) and window.touches(nodes)]
+    return [fault for fault in facts.faults if fault.has(Effect.PROMOTES) and fault.touches(nodes)]
 
 
 def replacements(facts: Facts, group: str) -> dict[str, int]:

@@ -11,9 +11,9 @@ from itertools import groupby
 from typing import Final
 
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import phases, windows
+from checkers.facts.faults.nemesis_events import phases, recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.service.client_absences import cluster_faults
+from checkers.facts.service.client_absences import without_client_faults
 from checkers.history.calls import CALL, KEEP, is_rejection, kept_key_in
 from checkers.history.columns import NEVER, History
 from checkers.history.rare_operations import Operation, operations_of
@@ -56,14 +56,14 @@ def expired_locks(history: History) -> list[ExpiredLock]:
     model = history.meta.traits.model
     if model is None or model.name != "mutex" or model.locks_expire is False:
         return []
-    faults = windows(history, phases(history))
+    faults = recorded_faults(history, phases(history))
     locks = list(_kept_locks(history))
     held_ns, first_expiry_ns = _calm_ages_ns(locks, faults)
     if model.lease_s is not None:
         lifetime_ns = earliest_expiry_ns(round(model.lease_s * 1e9))
     else:
         lifetime_ns = 0 if model.locks_expire else min(held_ns, first_expiry_ns) - EXPIRY_DELAY_NS
-    of_cluster = cluster_faults(history, faults)
+    of_cluster = without_client_faults(history, faults)
     freed = [
         (lock.granted.invoked, _end(lock.granted) - lock.taken.invoked.time, _erasing_faults(history, of_cluster, lock))
         for lock in locks

@@ -114,13 +114,13 @@ def _view_caption(view_data: Mapping[str, Any], key: object) -> str:
 
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
     """Return all client calls on the one key that the report shows. That is the key of the linearizability
-    counter-example, or without one the first key used after the first fault (`windows[0]`)."""
+    counter-example, or without one the first key used after the first fault (`faults[0]`)."""
     events = facts.history.lab(CALL)  # the events of all calls
     if result.example:
         # One operation of the example suffices to find its key. The event with index i is on line i + 1 of the history.
         candidates = (event for event in events if event.index + 1 == result.example[-1].line)
     else:
-        since = facts.windows[0].inject_end if facts.windows else 0
+        since = facts.faults[0].inject_end if facts.faults else 0
         candidates = (event for event in events if event.time >= since)
     event_with_key = next(candidates, None)
     return [] if event_with_key is None else recorded_calls(facts.history, [event_with_key.key])

@@ -133,7 +133,7 @@ class _Queue:
             low = int(proof.min())
             high = int(proof.max())
         else:
-            begin = facts.windows[0].inject_begin if facts.windows else 0
+            begin = facts.faults[0].inject_begin if facts.faults else 0
             is_later = facts.history.events.time[rows.call] >= begin
             later = offsets[is_later & (rows.f == Code.APPEND) & (offsets != NULL)]
             low = high = int(later.min()) if len(later) else 0

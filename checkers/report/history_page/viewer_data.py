@@ -43,12 +43,12 @@ def faults_of_run(facts: Facts) -> list[Fault]:
     """Return the faults of a run of the lab."""
     return [
         Fault(
-            shortened(window.title, 60),
-            ", ".join(window.targets),
-            Moment(None, window.inject_begin),
-            Moment(None, window.heal_end) if window.heal_seen or not window.permanent else None,
+            shortened(fault.title, 60),
+            ", ".join(fault.targets),
+            Moment(None, fault.inject_begin),
+            Moment(None, fault.heal_end) if fault.heal_seen or not fault.permanent else None,
         )
-        for window in facts.windows
+        for fault in facts.faults
     ]
 
 

@@ -23,7 +23,7 @@ from checkers.declarations.drain_rules import EARLY_END
 from checkers.explanation.consumer_explanations import BY_LIMIT
 from checkers.explanation.losses.counted_losses import LOST_MESSAGES
 from checkers.explanation.losses.loss_consequences import FOLLOWS
-from checkers.facts.faults.fault_windows import phases
+from checkers.facts.faults.nemesis_events import phases
 from checkers.facts.faults.restarts import FAILED_START
 from checkers.facts.run_start import start_of
 from checkers.history.builder import load_history

@@ -14,7 +14,7 @@ from checkers.checks.consumers.unhandled_messages import RECEIVED
 from checkers.declarations.check_names import CheckCode, name_of
 from checkers.explanation.defects.loss_traces import asked_version
 from checkers.explanation.losses.loss_consequences import FOLLOWS
-from checkers.facts.faults.fault_windows import windows
+from checkers.facts.faults.nemesis_events import recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.run_phases import phases
 from checkers.history.columns import History
@@ -128,7 +128,7 @@ def candidates(verdict: Verdict, history: History, folder: Path) -> list[KnownLo
         return []
     outcome = replace(decode_outcome(verdict.encode()), folder=str(folder))
     open_checks = set(outcome.failures_beside(outcome.known_losses))
-    faults = windows(history, phases(history))
+    faults = recorded_faults(history, phases(history))
     are_settings_blamed = bool(outcome.causes) and all(cause.settings for cause in outcome.causes)
 
     def is_open(symptom: Symptom) -> bool:

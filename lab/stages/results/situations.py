@@ -7,7 +7,7 @@ import numpy as np
 from checkers.declarations.claims import Claims
 from checkers.facts.causes.extents import extents_by_queue
 from checkers.facts.drain import promises, split_queue
-from checkers.facts.faults.fault_windows import phases, windows
+from checkers.facts.faults.nemesis_events import phases, recorded_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.risk_windows import Stopped
 from checkers.facts.observations import Observed, Status, observe
@@ -32,7 +32,7 @@ def occurred_situations(folder: RunDir) -> tuple[str, ...]:
 
 def timelines(history: History, load: Load) -> list[Timeline]:
     """Return a timeline for each replica group: the faults that took effect, leader changes, sends and deliveries."""
-    all_faults = windows(history, phases(history))  # each fault with the period in which it was active
+    all_faults = recorded_faults(history, phases(history))  # each fault with the period in which it was active
     faults = [_proven_fault(fault) for fault in all_faults if fault.is_injection_proven]
     statuses = observe(history)  # the nodes' answers to role polls
     is_acknowledged = promises(history)  # one boolean for each send

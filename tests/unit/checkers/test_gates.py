@@ -228,4 +228,4 @@ def test_a_skipped_injection_is_no_fault_and_leaves_the_earlier_one_of_its_name(
     if is_requested:
         story.fault("f1", "kill", ends=False)
     story.add("nemesis", "info", "kill", {"id": "f1", "skipped": True, "verified": False})
-    assert [list(fault.targets) for fault in gather(story.history()).windows] == [["broker-a-0"]]
+    assert [list(fault.targets) for fault in gather(story.history()).faults] == [["broker-a-0"]]

@@ -16,7 +16,7 @@ import pytest
 from checkers.facts.availability.outages import find_outages
 from checkers.facts.availability.timeline import Requests, Timeline
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER
 from checkers.history.columns import NEVER

@@ -16,8 +16,8 @@ def test_a_fault_was_done_before_that_was_recorded() -> None:
     story.events[-1].value["t_done"] = recorded + 10**10
     story.now += 10**9
     story.fault("k", "kill", "heal", targets=[NODES[0]])
-    (window,) = gather(story.drain("[a,b]").history()).windows
-    assert window.inject_end == recorded
+    (fault,) = gather(story.drain("[a,b]").history()).faults
+    assert fault.inject_end == recorded
 
 
 def test_a_crashed_checker_is_unknown_and_hurts_no_other() -> None:

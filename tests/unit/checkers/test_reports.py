@@ -198,7 +198,7 @@ def test_overlapping_faults_get_lanes_of_their_own() -> None:
     story.at(5).fault("c", "kill", targets=[NODES[1]])
     story.at(6).fault("c", "kill", "heal", targets=[NODES[1]])
     series = read_series(story.drain("[]").history())
-    assert [[window.id for window in lane] for lane in lanes(series.windows, series.end)] == [["a", "c"], ["b"]]
+    assert [[fault.id for fault in lane] for lane in lanes(series.faults, series.end)] == [["a", "c"], ["b"]]
     assert timeline(series).count('class="band') == 6
 
 

@@ -31,7 +31,7 @@ MAX_KEYS_TRIED: Final = 64
 def call_risks(facts: Facts, traits: ModelTraits) -> dict[str, FaultRisk]:
     """Return the risk of each fault that took effect, by its id; nothing if the model cannot judge the calls."""
     model = model_of_run(facts.history, facts.model)
-    if model is None or not facts.windows:
+    if model is None or not facts.faults:
         return {}
     try:
         with garbage_collection_paused():
@@ -46,7 +46,7 @@ def call_risks(facts: Facts, traits: ModelTraits) -> dict[str, FaultRisk]:
     held_spans = list(_held_spans(calls)) if model == "mutex" else None
     risks = effective_faults(facts)
     suspects = {rival for lock in expired_locks(facts.history) for rival in lock.rivals}
-    for fault in facts.windows:
+    for fault in facts.faults:
         risk = None if fault.id in suspects else risks.get(fault.id)
         precedes_load = fault.inject_end < facts.idle.first_load < facts.span.load_end  # it tests the later changes
         if risk and risk.hit is not Hit.CLIENTS and not precedes_load and not _has_risk(fault, histories, held_spans):

@@ -75,7 +75,7 @@ def judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
     summary = _check_against_model(facts, kept.calls_to_judge(calls), traits, findings)
     _report_missing_kept_keys(kept, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
-    if facts.windows and traits.has_kept_keys and not traits.can_read_back:
+    if facts.faults and traits.has_kept_keys and not traits.can_read_back:
         findings.doubt(CANNOT_READ_BACK)
     findings.excuses += expiry_excuses(facts.history)
     findings.mode = summary.model  # the report shows the model's name as the check's mode
@@ -294,7 +294,7 @@ def _example_operation(
 
 def _faults_during(facts: Facts, begin: int, end: int) -> tuple[str, ...]:
     """Return the titles of the proven faults that overlap a span of time."""
-    faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
+    faults = [fault for fault in facts.faults if fault.inject_begin <= end and begin <= fault.heal_end]
     return tuple(fault.title for fault in faults if fault.is_injection_proven)
 
 
@@ -343,7 +343,7 @@ def _keys_read_since(calls: Sequence[Call], traits: ModelTraits, since_ns: int) 
 
 def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
     """Return the time by which all writes and faults had ended."""
-    fault_ends = map(disturbs_until, facts.windows)
+    fault_ends = map(disturbs_until, facts.faults)
     write_ends = [call.completed_time or 0 for call in writes]
     return max([0, *fault_ends, *write_ends])
 
@@ -412,7 +412,7 @@ def _lost_writes(facts: Facts, histories: Iterable[KeyHistory]) -> list[LostWrit
 
 def faults_between(facts: Facts, begin: int, end: int) -> tuple[RecordedFault, ...]:
     """Return the proven faults of the cluster that acted at some time in a span."""
-    proven = (fault for fault in facts.cluster_windows if fault.is_injection_proven)
+    proven = (fault for fault in facts.cluster_faults if fault.is_injection_proven)
     return tuple(fault for fault in proven if fault.inject_begin <= end and begin <= disturbs_until(fault))
 
 

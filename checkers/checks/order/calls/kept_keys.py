@@ -184,13 +184,13 @@ def _were_never_readable(facts: Facts, keys: Sequence[KeptKey]) -> bool:
     """Tell whether all reads of kept keys have failed, and one of them before the first fault."""
     reads = [call for key in keys for call in key.calls if (call.time or 0) > key.written_ns]
     first_ns = min(call.completed_time or int(NEVER) for call in reads)
-    return all(call.kind != OK for call in reads) and all(first_ns < fault.inject_begin for fault in facts.windows)
+    return all(call.kind != OK for call in reads) and all(first_ns < fault.inject_begin for fault in facts.faults)
 
 
 def _faults_in_lifetime(facts: Facts, key: KeptKey) -> list[str]:
     """Return the ids of the faults that may have affected a key between its change and its read."""
     since_ns = key.written_ns - (0 if key.is_control else SETTLING_NS)  # a control key waits for the recovery
-    return [one.id for one in facts.windows if one.inject_begin <= key.read_ns and disturbs_until(one) >= since_ns]
+    return [one.id for one in facts.faults if one.inject_begin <= key.read_ns and disturbs_until(one) >= since_ns]
 
 
 def _spans_restart(key: KeptKey, rounds: Mapping[int, int]) -> bool:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import numpy as np
 
 from checkers.facts.facts import gather
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.older_faults import effects_by_name
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.observations import Observed, Status
@@ -50,4 +50,4 @@ def facts_of(phrases="wait 1 ms", faults=None, statuses=(), routes=(), claims=()
         event.index = index
     facts = gather(story.history())
     observed = Observed(statuses=statuses, routes=routes) if statuses or routes else facts.observed
-    return replace(facts, windows=facts.windows if faults is None else tuple(faults), observed=observed)
+    return replace(facts, faults=facts.faults if faults is None else tuple(faults), observed=observed)

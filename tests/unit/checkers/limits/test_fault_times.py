@@ -9,7 +9,7 @@ from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.facts.causes.cleanup import has_only_uncopied_beginnings, possible_cleanup
 from checkers.facts.faults.crash_outcomes import crash_outcomes
 from checkers.facts.faults.fault_effects import Effect
-from checkers.facts.faults.fault_windows import Phases, Proof
+from checkers.facts.faults.nemesis_events import Phases, Proof
 from checkers.facts.service.alerts import Alert, notices
 from tests.unit.checkers.limits.parts import facts_of, fault, ns, status
 from tests.unit.checkers.raft import THREE, A, B, C

@@ -6,7 +6,7 @@ from checkers.checks.consumers.received_until_acknowledged import check_received
 from checkers.declarations.words import Words
 from checkers.facts import text
 from checkers.facts.faults.commands import RecordedCommand
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.observations import as_integer, parse_integer
 from checkers.facts.service.downtime import Affected, Downtime, longest_downtime
 from checkers.facts.service.node_samples import all_samples
@@ -53,8 +53,8 @@ def test_a_figure_needs_one_number_or_null_for_each_sample():
 )
 def test_a_cut_is_known_only_from_well_formed_pairs_or_rows(fields, cut):
     event = f'event nemesis info partition value={{"targets":{{"x":[["a","b"]],"y":"c","z":1}},{fields}}}'
-    (window,) = facts_of(event).windows
-    assert (window.cut, window.targets, window.injected) == (cut, ("a", "b", "c"), Proof.MISSING)
+    (step,) = facts_of(event).faults
+    assert (step.cut, step.targets, step.injected) == (cut, ("a", "b", "c"), Proof.MISSING)
 
 
 @pytest.mark.parametrize(("begin", "is_known"), [(6.9, True), (7, False), (13, False), (13.1, True)])
@@ -62,8 +62,8 @@ def test_a_matrix_does_not_show_one_cut_while_another_may_last(begin, is_known):
     def partition(name, second):
         return f"at {second} s; inject partition {A} id={name} lasts=1 passes=0; wait 1 s; heal {name} lasts=1"
 
-    windows = facts_of(f"inject kill {A}; {partition('x', 10)}; {partition('y', begin)}").windows
-    assert [window.cut is not None for window in windows[1:]] == [is_known] * 2
+    faults = facts_of(f"inject kill {A}; {partition('x', 10)}; {partition('y', begin)}").faults
+    assert [step.cut is not None for step in faults[1:]] == [is_known] * 2
 
 
 @pytest.mark.parametrize(

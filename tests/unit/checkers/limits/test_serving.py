@@ -8,7 +8,7 @@ from checkers.checks.service.follower_catch_up import catch_up_text
 from checkers.checks.soundness.history_sound import registered_at
 from checkers.facts.causes.weaker_promises import weaker_promises
 from checkers.facts.faults.fault_groups import groups_hit
-from checkers.facts.faults.fault_windows import Proof
+from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.leaders.splits import possible_splits
 from checkers.facts.observations import Listing, Route
 from checkers.facts.service import serving_conditions as serving

@@ -51,7 +51,7 @@ def test_the_lab_waits_once_for_a_hung_cluster_and_judges_its_messages_after_a_r
     assert {results[name] for name in ("acknowledged-survive", "replicas-agree", "delivery")} == {Validity.VALID}
     facts = gather(load_history(result.folder.history), result.folder.path)
     assert facts.restart.cured == {"broker-a"}
-    healed_ns = facts.windows[0].heal_end
+    healed_ns = facts.faults[0].heal_end
     assert 15e9 <= facts.span.load_end - healed_ns < 17e9
     assert facts.span.end - healed_ns < 45e9
 

@@ -387,7 +387,7 @@ def test_the_consumers_of_an_upgrade_keep_their_backlog_below_the_limit_of_the_q
 def test_a_roll_empties_ephemeral_stores_which_only_a_slave_gets_back(tmp_path, ephemeral, word):
     cluster = {"mode": "master-slave", "replicas": 2, "ephemeral": {"broker": ephemeral}}
     verdict, history = rolled(tmp_path, {"kind": "roll:brokers", "at": "2s"}, cluster=cluster)
-    emptied = [window.targets for window in gather(history).windows if window.has(Effect.LOSES_STORE)]
+    emptied = [fault.targets for fault in gather(history).faults if fault.has(Effect.LOSES_STORE)]
     assert emptied == [("broker-a-0",), ("broker-a-1",)][-ephemeral:]
     assert verdict.valid.word == word, verdict.why
 

@@ -158,7 +158,7 @@ def test_the_defect_of_a_setting_needs_a_restart_that_turns_it_on(asked, at_star
     history = after_fault(asked.partition(":")[0], system="rocketmq 4.9.7", started=started).history()
     faults = [
         replace(fault, asked=asked.partition(":")[2], effects=effects_of(asked).does)
-        for fault in gather(history).windows
+        for fault in gather(history).faults
     ]
     assert precondition_holds(defect.needs, faults, history.meta, tmp_path) == is_offered
 
@@ -168,7 +168,7 @@ def test_the_defect_of_push_consumers_needs_them(consume, tmp_path):
     (defect,) = (one for one in known_losses_of("rocketmq") if one.id == "commits-delay-routes")
     (tmp_path / "plan.toml").write_text(f'load.consume = "{consume}"\n')
     history = after_fault("blackhole").history()
-    assert precondition_holds(defect.needs, gather(history).windows, history.meta, tmp_path) == (consume == "push")
+    assert precondition_holds(defect.needs, gather(history).faults, history.meta, tmp_path) == (consume == "push")
 
 
 def test_the_plan_of_each_defect_has_a_fault_with_an_effect_that_it_needs():

@@ -56,7 +56,7 @@ def fault(spec):
 def test_the_defects_follow_from_mode_load_and_faults(tables, faults, expected):
     claims = SimpleNamespace(vendor=replace(vendor_claims(tables), options=()))
     history = SimpleNamespace(meta=SimpleNamespace(claims=claims, flaws=(), groups={}))
-    differences = vendor_differences(SimpleNamespace(history=history, windows=[*map(fault, faults)]), None)
+    differences = vendor_differences(SimpleNamespace(history=history, faults=[*map(fault, faults)]), None)
     assert (differences and differences.defects) == expected
 
 

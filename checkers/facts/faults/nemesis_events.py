@@ -1,6 +1,6 @@
-"""Reads the fault windows of a run from the events of the nemesis: what was broken when?
+"""Reads the faults of a run from the events of the nemesis: what was broken when?
 
-A window has four instants. The injection was requested at `inject_begin` (or took effect then, if the fault had waited
+A fault has four instants. The injection was requested at `inject_begin` (or took effect then, if the fault had waited
 for a certain moment) and was done at `inject_end`. Healing was requested at `heal_begin` and was done at `heal_end`. So
 the fault was certainly active during `[inject_end, heal_begin]` and certainly not outside of `[inject_begin,
 heal_end]`. In between nothing is certain.
@@ -94,7 +94,7 @@ def _effect_begin(value: Mapping[str, Any], requested_ns: int, injected_ns: int)
     return max(requested_ns, min(begun_ns, injected_ns)) if isinstance(begun_ns, int) else requested_ns
 
 
-def windows(history: History, span: Phases) -> tuple[RecordedFault, ...]:
+def recorded_faults(history: History, span: Phases) -> tuple[RecordedFault, ...]:
     """Return each fault, from its injection to its healing, in the order of injection.
 
     The faults are all steps of the plan but those that only pause the load, which do nothing to the cluster.
@@ -123,11 +123,11 @@ def _recorded_steps(history: History, span: Phases) -> tuple[RecordedFault, ...]
     pairing = _EventPairing(history, span)
     for event in history.nemesis:
         pairing.add(event)
-    paired = pairing.windows()
+    paired = pairing.faults()
     corrected = [
-        _apply_probe_results(window, paired, probes_ended_at=_last_event_time(history, window)) for window in paired
+        _apply_probe_results(fault, paired, probes_ended_at=_last_event_time(history, fault)) for fault in paired
     ]
-    return tuple(sorted(corrected, key=lambda window: (window.inject_begin, window.ops)))
+    return tuple(sorted(corrected, key=lambda fault: (fault.inject_begin, fault.ops)))
 
 
 def _last_event_time(history: History, fault: RecordedFault) -> int:
@@ -136,14 +136,14 @@ def _last_event_time(history: History, fault: RecordedFault) -> int:
 
 
 class _EventPairing:
-    """Builds a window for each fault from its events: the request and the end of its injection and of its healing."""
+    """Builds the record of each fault from its events: the request and the end of its injection and of its healing."""
 
     def __init__(self, history: History, span: Phases) -> None:
         """Start without faults. `add` builds a record for each from the events of the nemesis."""
         self._history = history
         self._span = span
         self._open_requests: dict[tuple[int | str, str, str], Event] = {}  # by process, fault name and action
-        self._window_by_id: dict[str, RecordedFault] = {}
+        self._fault_by_id: dict[str, RecordedFault] = {}
         self._ordered_ids: list[str] = []
         self._latest_id_by_name: dict[str, str] = {}
         self._ambiguous_cuts: set[str] = set()  # ids of network faults whose events do not list the cut links
@@ -167,17 +167,17 @@ class _EventPairing:
         else:
             self._add_injection(name, request, event)
 
-    def windows(self) -> list[RecordedFault]:
-        """Return the faults (windows) in the order of their first events.
+    def faults(self) -> list[RecordedFault]:
+        """Return the faults in the order of their first events.
 
         Probes cannot tell which of two overlapping faults cut a link, so links found that way become unknown.
         """
         paired = []
-        for window_id in self._ordered_ids:
-            window = self._window_by_id[window_id]
-            if window_id in self._ambiguous_cuts:
-                window = _drop_ambiguous_cut(window, self._window_by_id.values())
-            paired.append(window)
+        for fault_id in self._ordered_ids:
+            fault = self._fault_by_id[fault_id]
+            if fault_id in self._ambiguous_cuts:
+                fault = _drop_ambiguous_cut(fault, self._fault_by_id.values())
+            paired.append(fault)
         return paired
 
     def _match_request(self, event: Event, name: str, action: str) -> Event | None:
@@ -189,16 +189,16 @@ class _EventPairing:
         return None
 
     def _remove_latest(self, name: str) -> None:
-        """Forget the window of the latest fault with this name."""
-        window_id = self._latest_id_by_name.pop(name)
-        self._ordered_ids.remove(window_id)
-        self._ambiguous_cuts.discard(window_id)
-        del self._window_by_id[window_id]
+        """Forget the latest fault with this name."""
+        fault_id = self._latest_id_by_name.pop(name)
+        self._ordered_ids.remove(fault_id)
+        self._ambiguous_cuts.discard(fault_id)
+        del self._fault_by_id[fault_id]
 
     def _add_healing(self, name: str, first_event: Event, event: Event) -> None:
-        """Add a healing to the window of the latest fault with this name, if there is one."""
-        if (window_id := self._latest_id_by_name.get(name)) is not None:
-            self._window_by_id[window_id] = _with_healing(self._window_by_id[window_id], first_event, event, self._span)
+        """Add a healing to the latest fault with this name, if there is one."""
+        if (fault_id := self._latest_id_by_name.get(name)) is not None:
+            self._fault_by_id[fault_id] = _with_healing(self._fault_by_id[fault_id], first_event, event, self._span)
 
     def _add_injection(self, name: str, request: Event | None, event: Event) -> None:
         """Store the record of a fault from an event of its injection.
@@ -207,18 +207,18 @@ class _EventPairing:
         `request` is None if no request came before this event.
         """
         has_record_of_request = request is not None and name in self._latest_id_by_name
-        window_id = self._latest_id_by_name[name] if has_record_of_request else self._register_id(name)
-        window = _injected_window(window_id, first_event=request or event, event=event, span=self._span)
-        size = fault_size(self._history.meta, window.effects, window.asked, window.evidence["inject"])
-        self._window_by_id[window_id] = replace(window, size=size)
-        self._track_ambiguous_cut(window, event)
+        fault_id = self._latest_id_by_name[name] if has_record_of_request else self._register_id(name)
+        fault = _injected_fault(fault_id, first_event=request or event, event=event, span=self._span)
+        size = fault_size(self._history.meta, fault.effects, fault.asked, fault.evidence["inject"])
+        self._fault_by_id[fault_id] = replace(fault, size=size)
+        self._track_ambiguous_cut(fault, event)
 
     def _register_id(self, name: str) -> str:
         """Register and return the id for a new fault: its name, or one like `f1#3` if that is taken."""
-        window_id = f"{name}#{len(self._ordered_ids)}" if name in self._window_by_id else name
-        self._latest_id_by_name[name] = window_id
-        self._ordered_ids.append(window_id)
-        return window_id
+        fault_id = f"{name}#{len(self._ordered_ids)}" if name in self._fault_by_id else name
+        self._latest_id_by_name[name] = fault_id
+        self._ordered_ids.append(fault_id)
+        return fault_id
 
     def _track_ambiguous_cut(self, fault: RecordedFault, latest_event: Event) -> None:
         """Keep a network fault marked as ambiguous for as long as its latest event does not list the cut links."""
@@ -236,12 +236,12 @@ def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
     return min(int(value.get("t_done", event.time)), event.time), _parse_proof(value.get("verified"))
 
 
-def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> RecordedFault:
+def _injected_fault(fault_id: str, first_event: Event, event: Event, span: Phases) -> RecordedFault:
     """Build the record of a fault from the first and the latest event of its injection.
 
     Add the links that it cuts. A permanent fault needs no healing, and an instantaneous one ends at once.
     """
-    fault = _unhealed_window(window_id, first_event, event, span)
+    fault = _unhealed_fault(fault_id, first_event, event, span)
     fault = replace(fault, cut=cut_links(fault.effects, _event_fields(event)))
     if _is_permanent(_event_fields(event), fault.kind, fault.effects):
         fault = replace(fault, permanent=True, healed=Proof.NOT_NEEDED)
@@ -255,7 +255,7 @@ def _ended_if_instantaneous(fault: RecordedFault) -> RecordedFault:
     return fault
 
 
-def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_phases: Phases) -> RecordedFault:
+def _unhealed_fault(fault_id: str, request: Event, latest_event: Event, run_phases: Phases) -> RecordedFault:
     """Copy the fields of an injection's events into the record of a fault that lasts to the end of the load.
 
     `injected` and `healed` say whether each action was verified. A later healing replaces the healing's fields.
@@ -267,7 +267,7 @@ def _unhealed_window(window_id: str, request: Event, latest_event: Event, run_ph
     asked = str(fields.get("asked", ""))  # the targets as the plan names them, such as "leader"
     effects = _recorded_effects(fields)
     return RecordedFault(
-        id=window_id,
+        id=fault_id,
         kind=kind,
         asked=asked,
         targets=_flat_names(fields.get("targets", ())),
@@ -294,19 +294,19 @@ def _is_permanent(injection: Mapping[str, Any], kind: str, effects: frozenset[Ef
     return is_declared_permanent and effects.isdisjoint(NEEDS_HEALING)
 
 
-def _with_healing(window: RecordedFault, first_event: Event, event: Event, span: Phases) -> RecordedFault:
-    """Return the window with its healing added. `first_event` began the healing, and `event` is its latest event."""
+def _with_healing(fault: RecordedFault, first_event: Event, event: Event, span: Phases) -> RecordedFault:
+    """Return the fault with its healing added. `first_event` began the healing, and `event` is its latest event."""
     end_time, proof = _end_and_proof(event, span)
-    event_indices = {*window.ops, first_event.index, event.index}
+    event_indices = {*fault.ops, first_event.index, event.index}
     return replace(
-        window,
+        fault,
         # A repeated healing counts from its first attempt.
-        heal_begin=min(window.heal_begin, first_event.time) if window.heal_seen else first_event.time,
+        heal_begin=min(fault.heal_begin, first_event.time) if fault.heal_seen else first_event.time,
         heal_end=max(end_time, first_event.time),  # never before its beginning
         healed=proof,
         heal_seen=True,
         ops=tuple(sorted(event_indices)),
-        evidence={**window.evidence, "heal": _event_fields(event).get("evidence")},
+        evidence={**fault.evidence, "heal": _event_fields(event).get("evidence")},
     )
 
 
@@ -398,10 +398,10 @@ def _is_other_cut_active(fault: RecordedFault, faults: Iterable[RecordedFault], 
     return any(cut.inject_begin <= end and cut.heal_end >= begin for cut in other_cuts)
 
 
-def _drop_ambiguous_cut(window: RecordedFault, windows: Iterable[RecordedFault]) -> RecordedFault:
-    """Return a network fault (`window`) with its cut links set to unknown (None) if another network fault overlaps it.
+def _drop_ambiguous_cut(fault: RecordedFault, faults: Iterable[RecordedFault]) -> RecordedFault:
+    """Return a network `fault` with its cut links set to unknown (None) if another network fault overlaps it.
 
     The links were found by probes, which cannot tell which of two faults cut a link.
     """
-    overlapped = _is_other_cut_active(window, windows, window.inject_begin, window.heal_end)
-    return replace(window, cut=None) if overlapped else window
+    overlapped = _is_other_cut_active(fault, faults, fault.inject_begin, fault.heal_end)
+    return replace(fault, cut=None) if overlapped else fault
