@@ -9,7 +9,7 @@ from typing import Any, Final
 from benches.support.figures import Figure
 from lab.hosts.networking.hosts import HostInterfaces, Hosts
 from lab.hosts.networking.network import LabNetwork
-from nemesis.levers.impairment import Impairment, probe_statistics
+from nemesis.injectors.impairment import Impairment, probe_statistics
 from nemesis.world import Pair
 
 HOSTS: Final = tuple(f"host-{number}" for number in range(1, 13))

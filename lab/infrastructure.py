@@ -148,7 +148,7 @@ class RunsAdminInProcess(Protocol):
     """Hosts on which no program can be started, and that carry out `mqadmin` in the lab's own process instead."""
 
     async def switch_master(self, host: str, name_servers: Sequence[str], group: str, successor: str, role: str) -> str:
-        """Do what `mqadmin switchMaster` does on this host; return its output in one line. Raises LeverError."""
+        """Do what `mqadmin switchMaster` does on this host; return its output in one line. Raises InjectorError."""
         ...
 
 
@@ -171,7 +171,7 @@ class RunsContainers(Protocol):
     """Node processes that can be containers (`NodeSpec.container`)."""
 
     async def run_in(self, node: str, argv: Sequence[str], timeout_s: float) -> Completed:
-        """Run a command in the node's container, with its user and environment. Raises LeverError if the container
+        """Run a command in the node's container, with its user and environment. Raises InjectorError if the container
         does not run."""
         ...
 
@@ -196,11 +196,11 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         ...
 
     def spec(self, node: str) -> NodeSpec:
-        """Return how the node runs. Raises LeverError for an unknown node."""
+        """Return how the node runs. Raises InjectorError for an unknown node."""
         ...
 
     async def spawn(self, spec: NodeSpec) -> int:
-        """Declare and start a node; return its process id without waiting until it is ready. Raises LeverError."""
+        """Declare and start a node; return its process id without waiting until it is ready. Raises InjectorError."""
         ...
 
     async def ready(self, node: str, timeout_s: float) -> None:
@@ -212,7 +212,7 @@ class NodeProcesses(world.Processes, world.GracefulTermination, Protocol):
         ...
 
     async def delete_store(self, node: str) -> str:
-        """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
+        """Delete the store of a dead node as an operator would, who means to start it again. Raises InjectorError."""
         ...
 
     def was_emptied(self, node: str) -> bool:
@@ -332,11 +332,11 @@ class Infrastructure(Protocol):
         ...
 
     async def connected(self) -> None:
-        """Note the network's state as the one without faults. Called while the nodes start. Raises LeverError."""
+        """Note the network's state as the one without faults. Called while the nodes start. Raises InjectorError."""
         ...
 
     async def write_gate(self) -> WriteGate:
-        """Return what holds the writes of users' programs. Raises LeverError if this machine does not allow that."""
+        """Return what holds the writes of users' programs. Raises InjectorError if this machine does not allow that."""
         ...
 
     async def settle(self) -> None:

@@ -2,5 +2,5 @@
 
 Begin to read at `fault` and `kind`. The faults are grouped by what they break: `network`, `processes`, `resources`,
 `restarts`, `topology` and `clients`; `command_step` and `user_fault` run those of users.
-They share `parsing`, `timing` and `levers`.
+They share `parsing`, `timing` and `injectors`.
 """

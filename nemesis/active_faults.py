@@ -1,13 +1,14 @@
 """The faults that are active now, as the nemesis intends them. Proofs compare observations with them.
 
-It is kept apart from the levers on purpose: a lever that silently does nothing would also report that nothing is cut.
+It is kept apart from the injectors on purpose: an injector that silently does nothing would also report that nothing is
+cut.
 """
 
 import asyncio
 from collections.abc import Mapping
 from typing import Final
 
-from nemesis.levers.impairment import UNIMPAIRED, Impairment
+from nemesis.injectors.impairment import UNIMPAIRED, Impairment
 
 _Link = tuple[str, str]  # the source host and the destination host
 _ImpairedLinks = tuple[tuple[_Link, ...], Impairment]

@@ -8,8 +8,8 @@ lazy import random
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.injectors.custom_injectors import Command, CommandResult, Removal
 from nemesis.kind import Kind
-from nemesis.levers.custom_levers import Command, CommandResult, Removal
 from nemesis.parsing.option_values import CatalogueError, awaits_election
 from nemesis.parsing.request import FaultSpec, Request, names_in
 from nemesis.targets import THAT_NODE, resolve
@@ -79,7 +79,7 @@ class CommandStep:
         return names[0]
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Run the operator's command to its end, and return the outcome. Raises FaultError and LeverError.
+        """Run the operator's command to its end, and return the outcome. Raises FaultError and InjectorError.
 
         If the command may remove messages, the topic's contents are recorded before and after it.
         """

@@ -12,7 +12,7 @@ from typing import Final, Protocol, runtime_checkable
 
 from nemesis.effects import Effect
 from nemesis.vocabulary import MODULES, effects_of, is_declared
-from nemesis.world import LeverError, World
+from nemesis.world import InjectorError, World
 
 NO_EFFECT: Final = "no_effect"
 """The key in the evidence of a healing, or of a permanent injection, that says why the fault has tested nothing."""
@@ -43,7 +43,7 @@ class FaultError(Exception):
 
 
 class UnsupportedError(FaultError):
-    """This world has no such lever; becomes ``verified: unsupported``."""
+    """This world has no such injector; becomes ``verified: unsupported``."""
 
 
 class MissedError(FaultError):
@@ -54,7 +54,7 @@ class MomentMissedError(MissedError):
     """The moment that a fault waited for did not come in time. Nothing was touched."""
 
 
-class HalfDoneError(LeverError):
+class HalfDoneError(InjectorError):
     """A change of several steps has failed after some of them. Its record gets the ``targets`` and those ``steps``."""
 
     def __init__(self, reason: str, targets: Sequence[str], steps: Sequence[str]) -> None:
@@ -75,7 +75,7 @@ def noting_steps(*targets: str) -> Iterator[list[str]]:
         yield steps
     except HalfDoneError as error:  # from a nested change, with steps of its own
         raise HalfDoneError(str(error), targets, [*steps, *error.steps]) from error
-    except (FaultError, LeverError) as error:
+    except (FaultError, InjectorError) as error:
         if not steps:
             raise
         raise HalfDoneError(str(error), targets, steps) from error
@@ -136,7 +136,7 @@ class Fault(Protocol):
         ...
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Choose the targets by the present roles and act on them. Raises FaultError or LeverError."""
+        """Choose the targets by the present roles and act on them. Raises FaultError or InjectorError."""
         ...
 
     async def prove_injected(self, world: World) -> Proof:

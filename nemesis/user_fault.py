@@ -8,12 +8,12 @@ from collections.abc import Sequence
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
+from nemesis.injectors.custom_injectors import FaultCode
 from nemesis.kind import Kind
-from nemesis.levers.custom_levers import FaultCode
 from nemesis.processes.process import TargetNode, await_port
 from nemesis.resources.resource_fault import ResourceFault
 from nemesis.waiting import RepeatUntilTimeout
-from nemesis.world import LeverError, NodeState, PortState, World
+from nemesis.world import InjectorError, NodeState, PortState, World
 
 ONLY_IN_PLANS = "a fault of your own works only in the run of a plan, as in `lab run --nemesis FILE.py`"
 FREEZE_WAIT_S = 0.1
@@ -33,10 +33,10 @@ class UserFault(ResourceFault):
             raise UnsupportedError(ONLY_IN_PLANS)
         code = self._code_by_node[target.node] = world.user_faults.code_for(self.kind, target.node)
         if await code.is_active():
-            raise LeverError(f"is_active() was True on {target.node} before inject(), so it proves nothing")
+            raise InjectorError(f"is_active() was True on {target.node} before inject(), so it proves nothing")
         try:
             await code.inject()
-        except LeverError as error:  # the node stays a target, so that what was done until then is healed
+        except InjectorError as error:  # the node stays a target, so that what was done until then is healed
             self._failed_injections[target.node] = str(error)
             return str(error)
         return f"inject() on {target.node}"
@@ -79,7 +79,7 @@ class UserFault(ResourceFault):
             async for _ in RepeatUntilTimeout(world, timeout_s):
                 if await self._code_by_node[node].is_active() == active:
                     return ""
-        except LeverError as error:
+        except InjectorError as error:
             return str(error)
         return f"is_active() was still {not active} on {node} {timeout_s:g} s after {'inject' if active else 'heal'}()"
 

@@ -11,8 +11,8 @@ from functools import cache, lru_cache
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
+from nemesis.injectors.watching import Lag, Moment
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.watching import Lag, Moment
 from nemesis.timing.file_moments import WRITES, FileCall, calls_in
 
 MODULES: Final[Mapping[str, str]] = {

@@ -1,9 +1,9 @@
 """The cluster as the nemesis acts on it and observes it: Protocols that a system under test implements.
 
 The nemesis knows hosts (each has an address), nodes (programs with a role on a host) and roles. How these are made is
-hidden from it: network namespaces or machines, brokerlab's nodes or RocketMQ's. A lever (``cut``, ``kill`` …) only acts
-and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. Proofs compare the
-observations with the intention that the nemesis keeps (``World.ledger``), so a lever that does nothing is noticed.
+hidden from it: network namespaces or machines, brokerlab's nodes or RocketMQ's. An injector (``cut``, ``kill`` …) only
+acts and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. Proofs compare the
+observations with the intention that the nemesis keeps (``World.ledger``), so an injector that does nothing is noticed.
 
 The Protocols of the network and of disks are in ``network_levers`` and ``disk_levers``, and can be imported from here.
 """
@@ -15,41 +15,41 @@ from enum import StrEnum
 from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
-from nemesis.levers.custom_levers import Commands, TopicWatch, UserFaults
-from nemesis.levers.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
-from nemesis.levers.disk_levers import Arises as Arises
-from nemesis.levers.disk_levers import Canaries as Canaries
-from nemesis.levers.disk_levers import Corruption as Corruption
-from nemesis.levers.disk_levers import CrashState as CrashState
-from nemesis.levers.disk_levers import DiskFailure as DiskFailure
-from nemesis.levers.disk_levers import DiskProbe as DiskProbe
-from nemesis.levers.disk_levers import Disks as Disks
-from nemesis.levers.disk_levers import FailingDisks as FailingDisks
-from nemesis.levers.disk_levers import Tail as Tail
-from nemesis.levers.network_levers import DatabasePorts
-from nemesis.levers.network_levers import HeldConnections as HeldConnections
-from nemesis.levers.network_levers import Links as Links
-from nemesis.levers.network_levers import Matrix as Matrix
-from nemesis.levers.network_levers import Network as Network
-from nemesis.levers.network_levers import NetworkInterfaces as NetworkInterfaces
-from nemesis.levers.network_levers import Pair as Pair
-from nemesis.levers.network_levers import PortFilter as PortFilter
-from nemesis.levers.operator_levers import Consumers, Restarts, TopicAdmin
-from nemesis.levers.watching import Election as Election
-from nemesis.levers.watching import Elections as Elections
-from nemesis.levers.watching import Lag as Lag
-from nemesis.levers.watching import Moment as Moment
-from nemesis.levers.watching import Sends
-from nemesis.levers.watching import Sighting as Sighting
-from nemesis.levers.watching import Watch as Watch
+from nemesis.injectors.custom_injectors import Commands, TopicWatch, UserFaults
+from nemesis.injectors.disk_injectors import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
+from nemesis.injectors.disk_injectors import Arises as Arises
+from nemesis.injectors.disk_injectors import Canaries as Canaries
+from nemesis.injectors.disk_injectors import Corruption as Corruption
+from nemesis.injectors.disk_injectors import CrashState as CrashState
+from nemesis.injectors.disk_injectors import DiskFailure as DiskFailure
+from nemesis.injectors.disk_injectors import DiskProbe as DiskProbe
+from nemesis.injectors.disk_injectors import Disks as Disks
+from nemesis.injectors.disk_injectors import FailingDisks as FailingDisks
+from nemesis.injectors.disk_injectors import Tail as Tail
+from nemesis.injectors.network_injectors import DatabasePorts
+from nemesis.injectors.network_injectors import HeldConnections as HeldConnections
+from nemesis.injectors.network_injectors import Links as Links
+from nemesis.injectors.network_injectors import Matrix as Matrix
+from nemesis.injectors.network_injectors import Network as Network
+from nemesis.injectors.network_injectors import NetworkInterfaces as NetworkInterfaces
+from nemesis.injectors.network_injectors import Pair as Pair
+from nemesis.injectors.network_injectors import PortFilter as PortFilter
+from nemesis.injectors.operator_injectors import Consumers, Restarts, TopicAdmin
+from nemesis.injectors.watching import Election as Election
+from nemesis.injectors.watching import Elections as Elections
+from nemesis.injectors.watching import Lag as Lag
+from nemesis.injectors.watching import Moment as Moment
+from nemesis.injectors.watching import Sends
+from nemesis.injectors.watching import Sighting as Sighting
+from nemesis.injectors.watching import Watch as Watch
 from nemesis.timing.file_moments import FileWatch
 
 
-class LeverError(Exception):
-    """A lever could not act; the message says what and why. Faults turn it into ``verified: false``."""
+class InjectorError(Exception):
+    """An injector could not act; the message says what and why. Faults turn it into ``verified: false``."""
 
 
-class NothingStoredError(LeverError):
+class NothingStoredError(InjectorError):
     """A node's store has no message that could be damaged; nothing was changed."""
 
 
@@ -118,7 +118,8 @@ class RoleReport:
 
 
 class Processes(Protocol):
-    """The nodes' processes. Levers act on one node; one that cannot act (kill of a dead node) raises LeverError."""
+    """The nodes' processes. Injectors act on one node; one that cannot act (kill of a dead node) raises
+    InjectorError."""
 
     def nodes(self) -> Sequence[str]:
         """Names of all nodes that run as processes, in a fixed order."""
@@ -179,7 +180,7 @@ class GracefulTermination(Protocol):
     async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
         """Send SIGTERM to the node and wait for its exit; send SIGKILL after `grace_s`. Return a description.
 
-        Raises LeverError if the node is not running.
+        Raises InjectorError if the node is not running.
         """
         ...
 
@@ -243,7 +244,7 @@ class LimitProbe:
 
 
 class Limits(Protocol):
-    """CPU time and memory of single nodes. Levers raise LeverError."""
+    """CPU time and memory of single nodes. Injectors raise InjectorError."""
 
     async def limit(self, node: str, share: Share) -> str:
         """Limit the node's CPU time and memory to `share`; return what was done."""
@@ -262,7 +263,8 @@ class Roles(Protocol):
         ...
 
     async def promote(self, node: str) -> str:
-        """Make this slave the master of its group, by the admin call or by hand as operators do. Raises LeverError."""
+        """Make this slave the master of its group, by the admin call or by hand as operators do. Raises
+        InjectorError."""
         ...
 
 
@@ -283,7 +285,7 @@ ABSENT = "absent"
 
 
 class BrokerGroups(Protocol):
-    """Groups of brokers that each hold some queues of the load's topic. Levers raise LeverError."""
+    """Groups of brokers that each hold some queues of the load's topic. Injectors raise InjectorError."""
 
     def nodes(self, group: str) -> Sequence[str]:
         """The brokers of a group."""
@@ -311,7 +313,7 @@ class BrokerGroups(Protocol):
 
 
 class Members(Protocol):
-    """Groups that elect their leader by majority: who belongs to them, and who leads. Levers raise LeverError."""
+    """Groups that elect their leader by majority: who belongs to them, and who leads. Injectors raise InjectorError."""
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
         """Return each node's view of the group's voters and learners. Silent and removed nodes are left out."""

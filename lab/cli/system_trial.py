@@ -25,7 +25,7 @@ from lab.systems.system_files.calls.trial import OperationsTrial
 from lab.systems.system_files.failure_texts import short
 from lab.systems.system_files.load_clients.connection import READ_BATCH, Entry
 from lab.systems.system_files.system_file import CallFailedError
-from nemesis.world import LeverError, PortState
+from nemesis.world import InjectorError, PortState
 
 FOLDER: Final = "try-system"
 MESSAGES: Final = READ_BATCH + 10  # so that a second read() has to continue where the first one ended
@@ -180,7 +180,7 @@ class _Trial:
     def _step(self, methods: str, expected: str, hint: str = "") -> Iterator[None]:
         try:
             yield
-        except (CallFailedError, NotStored, LeverError, PlanError, SetupError) as error:
+        except (CallFailedError, NotStored, InjectorError, PlanError, SetupError) as error:
             text = self._file.error_text(error) if isinstance(error, NotStored) else str(error)
             raise WrongMethodError(f"{methods}: expected that {expected}\n{text}{hint}") from None
         self._show.line(f"ok  {methods}: {expected}")

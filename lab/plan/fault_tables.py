@@ -8,7 +8,7 @@ from lab.plan.duration import Duration
 from lab.plan.key_doc import Setting, key_doc
 from nemesis.command_step import TARGET_HOST
 from nemesis.effects import Effect, Need
-from nemesis.levers.custom_levers import DEFAULT_TIMEOUT_S, Command, Removal
+from nemesis.injectors.custom_injectors import DEFAULT_TIMEOUT_S, Command, Removal
 from nemesis.vocabulary import effects_of
 
 ANY_EXIT_CODE: Final = "any"

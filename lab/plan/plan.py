@@ -79,7 +79,7 @@ SYSTEM_FILE_DEFAULTS: dict[str, dict[str, Any]] = {
 CONTROLLERS = 3  # unless the plan sets a number; the default of replicas, too
 MESSAGE_TYPES = ("NORMAL", "FIFO", "DELAY", "TRANSACTION", "MIXED")
 LONGEST_WAIT = Duration.seconds(600)
-LEVERS = ("nft", "iptables")
+INJECTORS = ("nft", "iptables")
 FAST_HEAL = "fast-heal"
 LINUX_TCP = "linux"
 TCPS = (FAST_HEAL, LINUX_TCP)
@@ -210,7 +210,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
         key_doc(
             "how partitions are made: nft (one set in the switch) or iptables (rules on each host)",
             "iptables",
-            words=LEVERS,
+            words=INJECTORS,
         ),
     ] = "nft"
     tcp: Annotated[

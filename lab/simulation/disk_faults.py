@@ -11,7 +11,7 @@ from lab.hosts.storage.crash_states import Unsynced, damaged_tail, describe_cut,
 from lab.simulation.disk import DiskEvent, Inode, Volume
 from lab.simulation.hosts import SimulatedHosts
 from lab.simulation.processes import SimulatedProcesses
-from nemesis.levers.disk_levers import DiskUse
+from nemesis.injectors.disk_injectors import DiskUse
 from nemesis.world import Canaries, CrashState, DiskFailure, DiskProbe, NothingStoredError, Tail
 
 SYNCED: Final = ".power-synced"
@@ -40,7 +40,7 @@ class SimulatedPower:
                 canary.sync(canary.version)
 
     async def hold_syncs(self, node: str) -> None:
-        """See ``nemesis.levers.disk_levers.SyncHoldingDisks``."""
+        """See ``nemesis.injectors.disk_injectors.SyncHoldingDisks``."""
         self._volumes[node].holds_syncs = True
 
     async def disarm(self, node: str) -> None:
@@ -119,7 +119,7 @@ class SimulatedFailingDisks:
         return f"the disk of {node} works again"
 
     async def use(self, node: str) -> DiskUse:
-        """See ``nemesis.levers.disk_levers.CountingDisks``."""
+        """See ``nemesis.injectors.disk_injectors.CountingDisks``."""
         volume = self._volumes[node]
         return DiskUse(volume.writes, volume.fsyncs, volume.no_space)
 

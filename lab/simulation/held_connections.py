@@ -1,19 +1,19 @@
-"""Holds open connections of the simulated TCP. Implements ``nemesis.levers.network_levers.HeldConnections``."""
+"""Holds open connections of the simulated TCP. Implements ``nemesis.injectors.network_injectors.HeldConnections``."""
 
 import asyncio
 from collections.abc import Callable
 from typing import Final
 
-from lab.simulation.network import LEVER_S
+from lab.simulation.network import INJECTOR_S
 from lab.simulation.tcp import RETRANSMIT_MAX_S, Connection, HostLoop, Tcp
-from nemesis.levers.network_levers import Arrivals
+from nemesis.injectors.network_injectors import Arrivals
 from nemesis.world import Pair
 
 CONNECT_S: Final = 3.5
 
 
 class SimulatedProbe(asyncio.Protocol):
-    """Implements ``nemesis.levers.network_levers.HoldProbe``. It is the protocol of the receiving ends, too."""
+    """Implements ``nemesis.injectors.network_injectors.HoldProbe``. It is the protocol of the receiving ends, too."""
 
     old: Connection
 
@@ -81,7 +81,7 @@ class SimulatedHeldConnections:
 
     async def hold(self, fault_id: str, pairs: frozenset[Pair]) -> int:
         """See `HeldConnections`."""
-        await asyncio.sleep(LEVER_S)
+        await asyncio.sleep(INJECTOR_S)
         probed = {probe.address for probes in self._probes.values() for probe in probes}
         self._held[fault_id] = [
             end
@@ -98,7 +98,7 @@ class SimulatedHeldConnections:
 
     async def release(self, fault_id: str) -> str:
         """See `HeldConnections`."""
-        await asyncio.sleep(LEVER_S)
+        await asyncio.sleep(INJECTOR_S)
         for end in self._ends(fault_id):
             end.holds.discard(fault_id)
         return "the packets of the held connections pass again"

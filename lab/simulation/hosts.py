@@ -13,7 +13,7 @@ from lab.simulation.held_connections import SimulatedHeldConnections
 from lab.simulation.network import SimulatedNetwork
 from lab.simulation.scheduler import ProcessLoop, Scheduler
 from lab.simulation.tcp import HostLoop, Socket, Tcp
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from nodes.client.admin import AdminClient
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
@@ -70,7 +70,7 @@ class SimulatedHosts:
                 AdminClient(client), group, successor, role, lambda line, err=False: output.append(line)
             )
         except (CommandFailed, click.ClickException) as error:
-            raise LeverError(_one_line([*output, str(error)])) from None
+            raise InjectorError(_one_line([*output, str(error)])) from None
         finally:
             await client.close()
         return _one_line(output)

@@ -17,7 +17,7 @@ from lab.simulation.processes import STORE, SimulatedProcesses
 from lab.simulation.scheduler import Scheduler
 from lab.simulation.workers import SimulatedWorkers
 from nemesis.timing.write_orders import WriteGate
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 _log = logging.getLogger("lab.simulation")
 
@@ -57,8 +57,8 @@ class SimulatedInfrastructure:
         """See `lab.infrastructure.Infrastructure`."""
 
     async def write_gate(self) -> WriteGate:
-        """Raise LeverError, since a simulation runs no programs."""
-        raise LeverError("a simulation has no system calls")
+        """Raise InjectorError, since a simulation runs no programs."""
+        raise InjectorError("a simulation has no system calls")
 
     async def settle(self) -> None:
         """See `lab.infrastructure.Infrastructure`."""

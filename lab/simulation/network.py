@@ -10,15 +10,15 @@ from functools import reduce
 from typing import Final
 
 from lab.simulation.scheduler import Scheduler
-from nemesis.levers.impairment import Impairment, ProbeResult
-from nemesis.levers.network_levers import HeldConnections
-from nemesis.world import LeverError, Matrix, Pair
+from nemesis.injectors.impairment import Impairment, ProbeResult
+from nemesis.injectors.network_injectors import HeldConnections
+from nemesis.world import InjectorError, Matrix, Pair
 
 ADDRESSES: Final = "10.77.0"
 LOOPBACK_S: Final = 20e-6
 LATENCY_S: Final = (50e-6, 400e-6)
 """The shortest and the longest time that a packet needs between two hosts, with the wake-up of its receiver."""
-LEVER_S: Final = 0.002
+INJECTOR_S: Final = 0.002
 """How long a change of filter rules takes."""
 MATRIX_S: Final = 0.03
 PROBING_S: Final = 0.15
@@ -88,7 +88,7 @@ class SimulatedNetwork:
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
         """See ``nemesis.world.Network``."""
         if unknown := sorted({host for pair in pairs for host in pair} - set(self.address_of)):
-            raise LeverError(f"no host is called {unknown[0]}")
+            raise InjectorError(f"no host is called {unknown[0]}")
         self._cuts[fault_id] = pairs
         return await self._apply_cuts()
 
@@ -116,9 +116,9 @@ class SimulatedNetwork:
         return [f"+ drop {source} -> {target}" for source, target in sorted(self.lost_pairs)]
 
     async def _apply_cuts(self) -> str:
-        await asyncio.sleep(LEVER_S / 2)
+        await asyncio.sleep(INJECTOR_S / 2)
         self.lost_pairs = frozenset(pair for pairs in self._cuts.values() for pair in pairs)
-        await asyncio.sleep(LEVER_S / 2)
+        await asyncio.sleep(INJECTOR_S / 2)
         return f"{len(self.lost_pairs)} ordered pairs of hosts lose their packets"
 
     # --- impaired links
@@ -149,7 +149,7 @@ class SimulatedNetwork:
         return ProbeResult(count, delays_ms, twice, (link.rate_bps or 1e10) if with_burst else 0.0)
 
     async def _apply_impairments(self) -> str:
-        await asyncio.sleep(LEVER_S)
+        await asyncio.sleep(INJECTOR_S)
         by_pair: dict[Pair, list[Impairment]] = {}
         for lines in self._impairments.values():
             for pair, impairment in lines.items():

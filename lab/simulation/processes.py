@@ -18,7 +18,7 @@ from lab.simulation.hosts import SimulatedHosts
 from lab.simulation.invariants.broker_watch import Invariants
 from lab.simulation.scheduler import PAUSED
 from lab.simulation.tcp import HostLoop, Socket
-from nemesis.world import LeverError, NodeState, PortState
+from nemesis.world import InjectorError, NodeState, PortState
 from nodes.broker.broker import Broker
 from nodes.commands.run_node import EXIT_DEFECT, EXIT_MACHINE, EXIT_OK
 from nodes.config import load_broker, load_namesrv
@@ -91,10 +91,10 @@ class SimulatedProcesses(NodeTable[_Process]):
     # --- starting
 
     async def start(self, node: str) -> str:
-        """Start the node's next incarnation. Raises LeverError if it runs already."""
+        """Start the node's next incarnation. Raises InjectorError if it runs already."""
         spec = self.spec(node)
         if self.runs(node):
-            raise LeverError(f"{node} runs already")
+            raise InjectorError(f"{node} runs already")
         pid = FIRST_PID + sum(map(len, self.starts.values()))
         self.starts.setdefault(node, []).append(self._scheduler.monotonic_ns())
         (spec.folder / "stderr").touch()
@@ -230,10 +230,10 @@ class SimulatedProcesses(NodeTable[_Process]):
         store = self._hosts.volumes[self.spec(node).host].find(STORE)
         return not isinstance(store, Folder) or not store.seen
 
-    # --- levers
+    # --- injectors
 
     def kill_now(self, node: str, fault_id: str | None) -> str:
-        """Kill the node at this instant. Raises LeverError if it does not run."""
+        """Kill the node at this instant. Raises InjectorError if it does not run."""
         process = self._running(node)
         process.is_end_expected = True
         process.fault = fault_id
@@ -241,7 +241,7 @@ class SimulatedProcesses(NodeTable[_Process]):
         return f"SIGKILL {node} pid {process.pid}"
 
     async def kill(self, node: str, fault_id: str) -> str:
-        """Kill the node. Raises LeverError if it does not run."""
+        """Kill the node. Raises InjectorError if it does not run."""
         description = self.kill_now(node, fault_id)
         await asyncio.sleep(SIGNAL_S)
         return description
@@ -264,11 +264,11 @@ class SimulatedProcesses(NodeTable[_Process]):
         return f"{by.name} {node} pid {process.pid}"
 
     async def destroy(self, node: str, fault_id: str) -> str:
-        """Kill the node if it runs, and delete its store. Raises LeverError if there is none."""
+        """Kill the node if it runs, and delete its store. Raises InjectorError if there is none."""
         if self.state(node) is NodeState.DESTROYED:
-            raise LeverError(f"{node} is destroyed already")
+            raise InjectorError(f"{node} is destroyed already")
         if await self.store_gone(node):
-            raise LeverError(f"{node} has no store that could be destroyed")
+            raise InjectorError(f"{node} has no store that could be destroyed")
         steps = [self.kill_now(node, fault_id)] if self.runs(node) else []
         volume = self._hosts.volumes[self.spec(node).host]
         del volume.root.seen[STORE.lstrip("/")]
@@ -279,18 +279,18 @@ class SimulatedProcesses(NodeTable[_Process]):
         return ", ".join([*steps, f"deleted the store of {node}"])
 
     async def pause(self, node: str) -> str:
-        """Stop the node. Raises LeverError if it does not run or is paused."""
+        """Stop the node. Raises InjectorError if it does not run or is paused."""
         process = self._running(node)
         if PAUSED in process.loop.stopped_by:
-            raise LeverError(f"{node} is paused already")
+            raise InjectorError(f"{node} is paused already")
         process.loop.suspend(PAUSED)
         return f"SIGSTOP {node} pid {process.pid}"
 
     async def resume(self, node: str) -> str:
-        """Undo `pause`. Raises LeverError if the node is dead or not paused."""
+        """Undo `pause`. Raises InjectorError if the node is dead or not paused."""
         process = self._running(node)
         if PAUSED not in process.loop.stopped_by:
-            raise LeverError(f"{node} is not paused")
+            raise InjectorError(f"{node} is not paused")
         process.loop.resume(PAUSED)
         return f"SIGCONT {node} pid {process.pid}"
 
@@ -302,7 +302,7 @@ class SimulatedProcesses(NodeTable[_Process]):
     def _running(self, node: str) -> _Process:
         self.spec(node)
         if not self.runs(node):
-            raise LeverError(f"{node} is not running")
+            raise InjectorError(f"{node} is not running")
         return self._processes[node]
 
     def _end(self, node: str, process: _Process, code: int | None) -> None:

@@ -26,7 +26,7 @@ lazy from lab.systems.interface.known_losses import KnownLoss
 lazy from lab.systems.system_files.calls.workload import FileWorkload
 lazy from lab.systems.system_files.system_file import SystemFile
 lazy from nemesis.catalogue import FaultSpec
-lazy from nemesis.levers.operator_levers import Change
+lazy from nemesis.injectors.operator_injectors import Change
 
 if TYPE_CHECKING:
     from lab.plan.duration import Duration

@@ -7,9 +7,7 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
-from nemesis.interference import InterferenceWatch
-from nemesis.kind import Kind, Option
-from nemesis.levers.operator_levers import (
+from nemesis.injectors.operator_injectors import (
     CHANGE_S,
     DEPLOY,
     ConsumerChange,
@@ -19,6 +17,8 @@ from nemesis.levers.operator_levers import (
     Member,
     Presence,
 )
+from nemesis.interference import InterferenceWatch
+from nemesis.kind import Kind, Option
 from nemesis.parsing.option_values import CatalogueError, unknown_word
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.waiting import RepeatUntilTimeout, poll

@@ -4,8 +4,8 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError
+from nemesis.injectors.network_injectors import DatabasePorts
 from nemesis.kind import Kind
-from nemesis.levers.network_levers import DatabasePorts
 from nemesis.parsing.option_values import CatalogueError
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.world import World

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
+from nemesis.injectors.impairment import Impairment, ProbeResult, probe_statistics, render_deviations
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.impairment import Impairment, ProbeResult, probe_statistics, render_deviations
 from nemesis.parsing.durations import NS_PER_S, nanoseconds_of
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request, names_in
@@ -102,7 +102,7 @@ class DegradedLink:
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the targets' links, apply the delay, loss etc. to them, and record that among the active faults.
 
-        Raises FaultError if there is no other host, and LeverError if the network refuses.
+        Raises FaultError if there is no other host, and InjectorError if the network refuses.
         """
         link_control = _link_control(world)
         targets, election_evidence = await self._choose_links(world)
@@ -368,7 +368,7 @@ class _LinkExpectation(NamedTuple):
 
     intended: Impairment
     ruled_out: Impairment  # what the links would show if the injection or the healing had gone wrong
-    is_forward: bool  # the lever may have missed one direction
+    is_forward: bool  # the injector may have missed one direction
     is_target: bool  # the probes of control links would dilute a small remaining loss
 
 

@@ -12,8 +12,8 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects
 from nemesis.fault import NO_EFFECT, Done, FaultError, MissedError, Proof, UnsupportedError
+from nemesis.injectors.network_injectors import HeldConnections, HoldProbe
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.network_levers import HeldConnections, HoldProbe
 from nemesis.parsing.option_values import CatalogueError, awaits_election
 from nemesis.parsing.request import FaultSpec, Request, names_in
 from nemesis.recorded_choices import with_targets

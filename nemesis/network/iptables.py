@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Protocol
 
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 TIMEOUT_S = 20.0
 """The time limit for one iptables process, which waits for the kernel's lock (option -w)."""
@@ -29,7 +29,7 @@ class Hosts(Protocol):
         ...
 
 
-class IptablesLever:
+class IptablesInjector:
     """Cuts ordered pairs of addresses by DROP rules in the chain INPUT of the destination host."""
 
     name = "iptables"
@@ -39,7 +39,7 @@ class IptablesLever:
         self._rules: list[tuple[str, str]] = []
 
     def apply(self, pairs: Sequence[tuple[str, str]]) -> str:
-        """Cut exactly these pairs: add and delete only the rules that differ. Blocking. Raises LeverError."""
+        """Cut exactly these pairs: add and delete only the rules that differ. Blocking. Raises InjectorError."""
         wanted = sorted(pairs)
         obsolete = [pair for pair in self._rules if pair not in wanted]
         missing = [pair for pair in wanted if pair not in self._rules]
@@ -55,7 +55,7 @@ class IptablesLever:
             else:
                 self._rules = [pair for pair in self._rules if pair not in command.pairs]
         if failures:
-            raise LeverError("; ".join(failures))
+            raise InjectorError("; ".join(failures))
         return "; ".join(str(command) for command in commands) if commands else "no rule to change"
 
     def close(self) -> None:
@@ -67,7 +67,7 @@ class IptablesLever:
         for destination in dict.fromkeys(pair[1] for pair in pairs):
             host = self._hosts.name_at(destination)
             if host is None:
-                raise LeverError(f"no host has the address {destination}")
+                raise InjectorError(f"no host has the address {destination}")
             commands.append(_Command(action, host, tuple(pair for pair in pairs if pair[1] == destination)))
         return commands
 

@@ -49,7 +49,7 @@ class DropSet(NamedTuple):
     keys: Collection[Key] = ()
 
 
-class NftLever:
+class NftInjector:
     """Cuts ordered pairs of addresses in the switch, where it forwards packets."""
 
     name = "nft"
@@ -59,7 +59,7 @@ class NftLever:
         self._socket = NftSocket(switch)
 
     def apply(self, pairs: Sequence[tuple[str, str]]) -> str:
-        """Cut exactly these pairs of (source, destination) addresses. Blocking. Raises LeverError."""
+        """Cut exactly these pairs of (source, destination) addresses. Blocking. Raises InjectorError."""
         flush = Change(Entity.ELEMENTS, {"table": TABLE, "set": "cut"}, deletes=True)
         self._socket.commit([flush, *_new_elements(TABLE, "cut", pairs)])
         return f"nft set of {len(pairs)} ordered pairs in the switch"

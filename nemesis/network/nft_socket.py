@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 lazy from pyroute2.netlink.nfnetlink import nftsocket
 
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 Namespace = Callable[[], AbstractContextManager[None]]
 """Returns a context in which this thread is inside one network namespace."""
@@ -34,7 +34,7 @@ _ERROR, _DONE, _BATCH_BEGIN, _BATCH_END = 0x2, 0x3, 0x10, 0x11
 _REQUEST, _ACKNOWLEDGE, _INTERRUPTED, _DUMP, _CREATE_AT_END = 0x1, 0x4, 0x10, 0x300, 0xC00
 
 
-class NftError(LeverError):
+class NftError(InjectorError):
     """nftables refused a request."""
 
 

@@ -83,7 +83,7 @@ class Partition:
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the links by the nodes' current roles, cut them, and record that among the active faults.
 
-        Raises FaultError if there is nothing to cut, and LeverError if the network refuses.
+        Raises FaultError if there is nothing to cut, and InjectorError if the network refuses.
         """
         cut, election_evidence = await self._choose_cut(world)
         async with world.ledger.network_lock:

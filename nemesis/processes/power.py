@@ -10,8 +10,8 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError, Verified
+from nemesis.injectors.disk_injectors import Canaries
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.disk_levers import Canaries
 from nemesis.network import grudge
 from nemesis.network.degraded_link import prove_deferred_links
 from nemesis.network.partition import prove_matrix
@@ -25,7 +25,7 @@ from nemesis.world import (
     FIRST_JOURNALED_STATE,
     CrashState,
     Disks,
-    LeverError,
+    InjectorError,
     NodeState,
     Pair,
     Tail,
@@ -166,7 +166,7 @@ class Power(Kill):
         """Cut the power of one suspended target, and return what was done. If that fails, the target is resumed."""
         try:
             return await _disk_control(world).lose_power(target.node, self._fault_id, self._unsynced_outcome)
-        except LeverError:
+        except InjectorError:
             await self._resume(world, target)
             raise
 

@@ -4,8 +4,8 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError
+from nemesis.injectors.operator_injectors import Restarts
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.operator_levers import Restarts
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.processes.process_fault import ProcessFault as ProcessFault

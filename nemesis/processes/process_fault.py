@@ -9,7 +9,7 @@ from nemesis.fault import Done, FaultError, Proof
 from nemesis.targets import TargetError, resolve
 from nemesis.timing.risk_window import RiskWindow, WindowRequest
 from nemesis.waiting import await_election_target, roles_for
-from nemesis.world import LeverError, NodeState, Pair, Role, RoleReport, World
+from nemesis.world import InjectorError, NodeState, Pair, Role, RoleReport, World
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,7 +310,7 @@ async def on_all_targets(
 ) -> tuple[list[str], dict[str, str]]:
     """Run `act` on all targets concurrently. Return (descriptions of the successes, error text by failed node).
 
-    Only LeverError, an action that could not be carried out, is collected. Any other exception is raised.
+    Only InjectorError, an action that could not be carried out, is collected. Any other exception is raised.
     """
     outcomes = await asyncio.gather(*(act(target) for target in targets), return_exceptions=True)
     descriptions = []
@@ -318,7 +318,7 @@ async def on_all_targets(
     for target, outcome in zip(targets, outcomes, strict=True):
         if isinstance(outcome, str):
             descriptions.append(outcome)
-        elif isinstance(outcome, LeverError):
+        elif isinstance(outcome, InjectorError):
             error_by_node[target.node] = str(outcome)
         else:
             raise outcome

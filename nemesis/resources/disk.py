@@ -7,8 +7,8 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UnsupportedError
+from nemesis.injectors.disk_injectors import CountingDisks
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.disk_levers import CountingDisks
 from nemesis.parsing.option_values import CatalogueError, parse_seconds, render_nearest
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.processes.process import TargetNode, await_port

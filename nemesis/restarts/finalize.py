@@ -9,7 +9,7 @@ from nemesis.kind import Kind
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.targets import BROKER_ROLES
 from nemesis.waiting import RepeatUntilTimeout
-from nemesis.world import LeverError, World
+from nemesis.world import InjectorError, World
 
 
 class Finalize:
@@ -58,7 +58,7 @@ class Finalize:
             for node in unconfirmed_brokers:
                 try:
                     reported_levels = await restarts.features(node)
-                except LeverError:  # no answer; ask again in the next round
+                except InjectorError:  # no answer; ask again in the next round
                     continue
                 if self._raised_levels.items() <= reported_levels.items():  # subset test
                     confirmed_levels[node] = dict(self._raised_levels)

@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from nemesis.fault import Done, Proof
-from nemesis.levers.operator_levers import Change, Handover, Reported, Restarts
+from nemesis.injectors.operator_injectors import Change, Handover, Reported, Restarts
 from nemesis.processes.process import await_port
-from nemesis.world import GracefulTermination, LeverError, NodeState, PortState, World
+from nemesis.world import GracefulTermination, InjectorError, NodeState, PortState, World
 
 CONNECT_TIMEOUT_S = 0.2
 """A port that does not refuse a connection within this time is open."""
@@ -129,7 +129,7 @@ class Restart:
             return Handover.NONE, ""
         try:
             description = await _restarts(world).hand_over(self.node, self._successors)
-        except LeverError as error:
+        except InjectorError as error:
             return Handover.FAILED, f"no handover: {error}"
         return Handover.DONE if description else Handover.NONE, description
 
@@ -200,7 +200,7 @@ class Restart:
         process_evidence = _process_evidence(world, self.node)
         if answer is None:  # it has exited or stays silent
             return await self._report_failure_and_roll_back(world, _restarts(world), process_evidence)
-        if isinstance(answer, LeverError):  # it is up, but the request failed
+        if isinstance(answer, InjectorError):  # it is up, but the request failed
             evidence = {self.node: process_evidence}
             return Proof.of(False, **evidence, reason=f"it does not report its version and settings: {answer}")
         return self._proof_from_report(answer, process_evidence)
@@ -235,7 +235,7 @@ class Restart:
             return Proof.of(False, **{self.node: node_evidence}, reason="; ".join(reported.differences))
         return Proof.of(True, **{self.node: node_evidence})
 
-    async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
+    async def _await_answer(self, world: World, change: Change) -> Reported | InjectorError | None:
         """Poll the started node until it reports the version and settings that `change` sets. Return that report.
 
         Return None if the node is not up: it has exited for good, or is dead or silent at the deadline.
@@ -256,7 +256,7 @@ class Restart:
             # Poll a silent port often, but pause longer after a failed request.
             await asyncio.sleep(world.patience.poll_s if answer is None else REQUEST_RETRY_PAUSE_S)
 
-    async def _ask_once(self, world: World, change: Change) -> Reported | LeverError | None:
+    async def _ask_once(self, world: World, change: Change) -> Reported | InjectorError | None:
         """Ask the node for its changed version and settings. Return its report, the error, or None if it is silent."""
         if await self._probe_port(world) is not PortState.ANSWERS:
             return None
@@ -264,7 +264,7 @@ class Restart:
             return Reported()
         try:
             return await _restarts(world).reported(self.node, change)
-        except LeverError as error:
+        except InjectorError as error:
             return error
 
     def _will_be_restarted(self, world: World) -> bool:

@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
+from nemesis.injectors.operator_injectors import Change
 from nemesis.kind import Drawn, Kind, Option
-from nemesis.levers.operator_levers import Change
 from nemesis.parsing.option_values import CatalogueError, parse_seconds, render_nearest
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.restarts.full_restart import FullRestart

@@ -159,7 +159,7 @@ class FileTrap(Protocol):
     async def operation(self) -> FileOperation:
         """Wait without a timeout until a node is blocked at the awaited file operation, and return that operation.
 
-        Raises LeverError.
+        Raises InjectorError.
         """
         ...
 
@@ -178,7 +178,7 @@ class FileWatch(Protocol):
     async def arm(self, moment: FileMoment, nodes: Collection[str]) -> FileTrap:
         """Set a trap that blocks a node just before the file operation that `moment` describes, and return the trap.
 
-        It watches `nodes`, or all nodes if that is empty, even those that start later. Raises LeverError.
+        It watches `nodes`, or all nodes if that is empty, even those that start later. Raises InjectorError.
         """
         ...
 

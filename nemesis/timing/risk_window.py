@@ -14,8 +14,8 @@ from enum import StrEnum
 from typing import Final
 
 from nemesis.fault import UnsupportedError
-from nemesis.levers.disk_levers import SyncHoldingDisks
-from nemesis.levers.watching import Sends, SendsSeen
+from nemesis.injectors.disk_injectors import SyncHoldingDisks
+from nemesis.injectors.watching import Sends, SendsSeen
 from nemesis.targets import TargetError
 from nemesis.world import Matrix, NodeState, Pair, Part, Role, RoleReport, World
 
@@ -81,7 +81,7 @@ class RiskWindow:
         """Stop the targets' replication or fsyncs, and return with them still stopped, so that the fault can follow.
 
         An attempt is conclusive if it shows whether sends are acknowledged during the stop. After a FaultError or
-        LeverError, the caller must call `abandon`.
+        InjectorError, the caller must call `abandon`.
         """
         self._check_has_followers()
         is_conclusive = await self._stop_with_retries()

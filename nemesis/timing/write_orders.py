@@ -88,4 +88,4 @@ class WriteGate(Protocol):
         ``servers`` are the cluster's addresses, and ``send_pattern`` is that of `ProgramGuide`."""
 
     async def order(self, name: str, order: WriteOrder) -> WriteState:
-        """Carry out an order for a program's present process. Raises LeverError."""
+        """Carry out an order for a program's present process. Raises InjectorError."""

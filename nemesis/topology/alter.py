@@ -7,13 +7,13 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
+from nemesis.injectors.operator_injectors import ALTER, TopicAdmin, TopicChange, TopicRequest
 from nemesis.interference import InterferenceWatch
 from nemesis.kind import Kind
-from nemesis.levers.operator_levers import ALTER, TopicAdmin, TopicChange, TopicRequest
 from nemesis.parsing.option_values import unknown_word
 from nemesis.parsing.request import FaultSpec, Request
 from nemesis.waiting import poll
-from nemesis.world import LeverError, NodeState, World
+from nemesis.world import InjectorError, NodeState, World
 
 POLL_INTERVALS_PER_RETRY: Final = 5
 """The pause between two attempts, in units of `ProofTimeouts.poll_s`. Each attempt opens new connections."""
@@ -198,7 +198,7 @@ class _ChangeAttempt:
         failure = ""
         try:
             await self.admin.send(self.request)
-        except LeverError as error:
+        except InjectorError as error:
             failure = str(error) or "no answer"
         self.answered_ns = self.world.now_ns()
         return failure
@@ -210,18 +210,18 @@ class _ChangeAttempt:
         """
         answers = dict(zip(self.brokers, await asyncio.gather(*map(self._ask_broker, self.brokers)), strict=True))
         self.values = {node: answer for node, answer in answers.items() if isinstance(answer, int)}
-        self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, LeverError)}
+        self.silent = {node: str(answer) for node, answer in answers.items() if isinstance(answer, InjectorError)}
 
-    async def _ask_broker(self, node: str) -> int | LeverError | None:
+    async def _ask_broker(self, node: str) -> int | InjectorError | None:
         """Return one broker's current value of the changed topic setting, or the error that prevented its answer.
 
         None means that this broker is not expected to know the setting.
         """
         if (state := self.world.processes.state(node)) is not NodeState.RUNNING:
-            return LeverError(f"it is {state.value}")
+            return InjectorError(f"it is {state.value}")
         try:
             return await self.admin.reported(self.request, node)
-        except LeverError as error:
+        except InjectorError as error:
             return error
 
 

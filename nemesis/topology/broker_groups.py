@@ -92,7 +92,7 @@ class RemoveGroup(_GroupChange):
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Make a group of brokers read-only, wait until its messages are consumed, and stop its nodes. Raises
-        FaultError if it is not in use, and LeverError if its messages are not consumed."""
+        FaultError if it is not in use, and InjectorError if its messages are not consumed."""
         groups = self._broker_groups(world)
         begun_ns = world.now_ns()
         nodes = self._removable_nodes(world)

@@ -98,7 +98,7 @@ def with_cluster(hosts: Hosts, tmp_path: Path) -> Callable[..., object]:
         parent_thread = ParentThread()
 
         async def whole() -> T:
-            network = LabNetwork(hosts, lever=lever)
+            network = LabNetwork(hosts, injector=lever)
             supervisor = Supervisor(hosts, parent_thread, use_cgroups=use_cgroups)
             try:
                 await network.open()

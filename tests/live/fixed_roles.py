@@ -4,7 +4,7 @@ import os
 from collections.abc import Mapping
 from typing import final
 
-from nemesis.world import LeverError, Role, RoleReport, Roles
+from nemesis.world import InjectorError, Role, RoleReport, Roles
 from tests.live.conftest import Cluster
 
 
@@ -20,7 +20,7 @@ class FixedRoles(Roles):
         return {name: RoleReport(name, name, "g" if name < "node-3" else "", part) for name, part in parts.items()}
 
     async def promote(self, node: str) -> str:
-        raise LeverError(f"{node} is a stand-in")
+        raise InjectorError(f"{node} is a stand-in")
 
 
 def in_sessions(sessions: list[int]) -> list[int]:

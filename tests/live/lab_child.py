@@ -31,7 +31,7 @@ async def main(folder: Path, with_disk: bool, use_cgroups: bool, with_faults: bo
     manifest.will_create(Kind.FOLDER, run.nodes)
     hosts = Hosts.build(NAMES)
     parent_thread = ParentThread()
-    network = LabNetwork(hosts, lever=LeverName.NFT)
+    network = LabNetwork(hosts, injector=LeverName.NFT)
     await network.open()
     supervisor = Supervisor(hosts, parent_thread, manifest=manifest, use_cgroups=use_cgroups, with_limits=with_faults)
     cluster = Cluster(hosts, parent_thread, network, supervisor, run.nodes)

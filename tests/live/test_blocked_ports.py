@@ -1,4 +1,4 @@
-"""The fault block in a real network: only the port is lost, the effect is proven, and a flawed lever is noticed."""
+"""The fault block in a real network: only the port is lost, the effect is proven, and a flawed injector is noticed."""
 
 import random
 import time
@@ -7,7 +7,7 @@ import pytest
 
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
-from nemesis.flaws import LeverFlaw, with_flawed_levers
+from nemesis.flaws import InjectorFlaw, with_flawed_injectors
 from nemesis.world import ProofTimeouts, World
 from tests.live.conftest import PORT
 from tests.live.fixed_roles import FixedRoles
@@ -22,7 +22,7 @@ def blocking(cluster, port=PORT, flaws=(), matrix_s=60):
     world = World(
         network, cluster.supervisor, roles, random.Random(1), time.monotonic_ns, patience, ports=network.ports
     )
-    return FaultRun("f1", parse(f"block:brokers,port={port}").fault(), with_flawed_levers(world, flaws))
+    return FaultRun("f1", parse(f"block:brokers,port={port}").fault(), with_flawed_injectors(world, flaws))
 
 
 def test_only_this_port_between_the_targets_is_lost_and_no_rule_stays(with_cluster):
@@ -53,13 +53,13 @@ def test_a_port_at_which_nobody_listens_proves_nothing(with_cluster):
     with_cluster(story)
 
 
-@pytest.mark.parametrize("flaw", [LeverFlaw.NO_CUT, LeverFlaw.HALF_CUT, LeverFlaw.NO_RESTORE])
-def test_a_lever_that_only_reports_its_work_is_noticed(with_cluster, flaw):
+@pytest.mark.parametrize("flaw", [InjectorFlaw.NO_CUT, InjectorFlaw.HALF_CUT, InjectorFlaw.NO_RESTORE])
+def test_an_injector_that_only_reports_its_work_is_noticed(with_cluster, flaw):
     async def story(cluster):
         await cluster.start("node-1")
         fault = blocking(cluster, flaws=(flaw,), matrix_s=0.1)
         injected = await fault.inject()
         healed = await fault.heal()
-        assert (healed if flaw is LeverFlaw.NO_RESTORE else injected).verified is Verified.FALSE
+        assert (healed if flaw is InjectorFlaw.NO_RESTORE else injected).verified is Verified.FALSE
 
     with_cluster(story)

@@ -1,4 +1,4 @@
-"""Producers and consumers are killed, paused and cut off in whole runs, and levers that do nothing are noticed."""
+"""Producers and consumers are killed, paused and cut off in whole runs, and injectors that do nothing are noticed."""
 
 from pathlib import Path
 
@@ -59,7 +59,7 @@ def test_the_brokers_are_not_blamed_for_a_client_that_is_paused_or_cut_off(lab_o
         thorough("partition:isolate-producer", "no-restore", "unproven-heal"),
     ],
 )
-def test_a_lever_that_leaves_a_client_alone_is_noticed(lab_options, fault, flaw, finding, tmp_path):
+def test_an_injector_that_leaves_a_client_alone_is_noticed(lab_options, fault, flaw, finding, tmp_path):
     judged = run(tmp_path, "", [(fault, 3, 2)], "--lever-flaw", flaw, *lab_options)
     assert judged.code == UNKNOWN, str(judged)
     assert judged.record("C19")["counts"][f"{finding} (undecided)"] == 1

@@ -25,7 +25,7 @@ from lab.infrastructure import NodeSpec
 from lab.recording.rundir import RunDir
 from lab.stages.draining import store_evidence
 from lab.stages.tested_cluster.store_disks import StoreDisks
-from nemesis.world import DiskFailure, LeverError, PortState
+from nemesis.world import DiskFailure, InjectorError, PortState
 from tests.live.conftest import READY_S
 from tests.live.leftovers import ROOT, eventually
 from tests.stand_in_images import build
@@ -115,7 +115,7 @@ def test_a_container_is_paused_killed_and_started_again_with_its_files(with_clus
         await supervisor.kill(NODE, "f1")
         assert (supervisor.ending(NODE), supervisor.exits[-1].expected) == ("SIGKILL", True)
         assert (await supervisor.gone(first), start_ticks(child)) == (True, None)
-        with pytest.raises(LeverError, match="is not running"):
+        with pytest.raises(InjectorError, match="is not running"):
             await supervisor.run_in(NODE, ("true",), READY_S)
         await restart(cluster)
         listing = "find /in-layer /data /memory /seeded -type f 2>/dev/null || true"
@@ -166,7 +166,7 @@ def test_a_command_that_the_image_lacks_is_an_exit_with_its_reason(with_cluster)
         await cluster.supervisor.spawn(spec_of(cluster.folder, entrypoint=("no-such-program",)))
         assert not (await cluster.supervisor.wait_exit(NODE, READY_S)).expected
         assert "no-such-program" in (cluster.folder / "nodes" / NODE / "stderr").read_text()
-        with pytest.raises(LeverError, match="its image has no user nobody-knows"):
+        with pytest.raises(InjectorError, match="its image has no user nobody-knows"):
             await cluster.supervisor.spawn(spec_of(cluster.folder, user="nobody-knows"))
 
     with_cluster(story)

@@ -17,7 +17,7 @@ from lab.hosts.file_calls.system_calls import SYSTEM_CALLS, WITHOUT_WRITES
 from lab.hosts.kernel.netns import is_machine_root
 from lab.infrastructure import NodeSpec
 from nemesis.timing.file_moments import FileCall, FileMoment
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from tests.live import file_changer
 from tests.live.judged import FEW_POLLS, lab
 
@@ -123,7 +123,7 @@ def test_the_end_of_the_gate_is_noticed_and_leaves_no_node_hanging(with_cluster)
         await held.operation()
         (process,) = (child for child in psutil.Process().children() if "gate_process" in " ".join(child.cmdline()))
         process.kill()
-        with pytest.raises(LeverError):
+        with pytest.raises(InjectorError):
             await waiting.operation()
         assert gate.has_failed
         assert (await supervisor.wait_exit(NODE, PATIENCE_S)).code > 0

@@ -14,7 +14,7 @@ from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.processes.log_tails import LogTails
 from lab.hosts.storage.disks import Disks
 from nemesis.resources.disk import DiskBehaviour
-from nemesis.world import DiskFailure, LeverError
+from nemesis.world import DiskFailure, InjectorError
 
 pytestmark = pytest.mark.live("private-mounts", "loop-ext4")
 
@@ -82,5 +82,5 @@ def test_the_use_of_the_disk_is_read_from_the_files_and_the_new_log_lines_of_the
 
 
 def test_other_failures_are_refused(disk):
-    with pytest.raises(LeverError, match="needs FUSE"):
+    with pytest.raises(InjectorError, match="needs FUSE"):
         asyncio.run(disk[0].trouble("node", "f1", DiskFailure.FAIL_SYNCS, 0.0))

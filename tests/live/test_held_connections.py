@@ -12,7 +12,7 @@ import pytest
 from lab.hosts.networking.hosts import Hosts
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
-from nemesis.flaws import LeverFlaw, with_flawed_levers
+from nemesis.flaws import InjectorFlaw, with_flawed_injectors
 from nemesis.world import ProofTimeouts, World
 from tests.live.conftest import PORT
 from tests.live.fixed_roles import FixedRoles
@@ -27,7 +27,7 @@ def holding(cluster, fault_id="f1", flaws=(), line_s=60):
     world = World(
         network, cluster.supervisor, roles, random.Random(1), time.monotonic_ns, patience, holds=network.holds
     )
-    return FaultRun(fault_id, parse("hold:node-1,to=node-2").fault(), with_flawed_levers(world, flaws))
+    return FaultRun(fault_id, parse("hold:node-1,to=node-2").fault(), with_flawed_injectors(world, flaws))
 
 
 def sysctl(hosts, host, name):
@@ -87,8 +87,8 @@ def test_holds_that_overlap_are_proven_and_without_a_client_they_have_tested_not
     with_cluster(story)
 
 
-@pytest.mark.parametrize("flaw", [LeverFlaw.NO_CUT, LeverFlaw.NO_RESTORE])
-def test_a_lever_that_only_reports_its_work_is_noticed(with_cluster, flaw):
+@pytest.mark.parametrize("flaw", [InjectorFlaw.NO_CUT, InjectorFlaw.NO_RESTORE])
+def test_an_injector_that_only_reports_its_work_is_noticed(with_cluster, flaw):
     async def story(cluster):
         fault = holding(cluster, flaws=(flaw,), line_s=0.1)
         await fault.inject()

@@ -15,7 +15,7 @@ from lab.hosts.kernel.netns import TCP_TABLE_BUCKETS, inside, own_netns
 from lab.hosts.networking.hosts import HOSTS_MAX, Hosts
 from lab.hosts.networking.nft_listing import filter_rules
 from lab.hosts.networking.reachability import GRACE_S, ReachabilityProber
-from nemesis.network.nft import TABLE, NftLever
+from nemesis.network.nft import TABLE, NftInjector
 from nemesis.network.nft_socket import Change, Entity, NftError, NftSocket
 
 pytestmark = [pytest.mark.live, pytest.mark.sample]
@@ -165,17 +165,17 @@ def test_fourteen_hosts_are_measured_quickly() -> None:
 def test_one_lost_direction_is_seen_as_exactly_that(
     hosts: Hosts, prober: ReachabilityProber, cut: tuple[str, str]
 ) -> None:
-    lever = NftLever(hosts.inside_switch)
-    lever.apply([(hosts.address(cut[0]), hosts.address(cut[1]))])
+    injector = NftInjector(hosts.inside_switch)
+    injector.apply([(hosts.address(cut[0]), hosts.address(cut[1]))])
     for _ in range(3):  # an established flow stays a witness, however often it was asked
         matrix = prober.measure(frozenset({cut}))
         assert matrix.mismatches(frozenset({cut})) == ()
         assert cut not in matrix.datagrams | matrix.flows
         assert cut[::-1] in matrix.datagrams & matrix.flows
         assert matrix.took_ms >= GRACE_S * 1000
-    lever.apply([])
+    injector.apply([])
     assert prober.measure(frozenset()).mismatches(frozenset()) == ()
-    lever.close()
+    injector.close()
 
 
 @pytest.mark.flaws
@@ -214,8 +214,8 @@ def test_rules_that_spare_some_flows_are_told_apart(
 
 def test_a_refused_transaction_leaves_the_old_cut(hosts: Hosts, prober: ReachabilityProber) -> None:
     cut = ("node-1", "node-2")
-    lever = NftLever(hosts.inside_switch)
-    lever.apply([(hosts.address(cut[0]), hosts.address(cut[1]))])
+    injector = NftInjector(hosts.inside_switch)
+    injector.apply([(hosts.address(cut[0]), hosts.address(cut[1]))])
     nft = NftSocket(hosts.inside_switch)
     flush, refused = (Change(Entity.ELEMENTS, {"table": TABLE, "set": name}, deletes=True) for name in ("cut", "none"))
     with pytest.raises(NftError, match="No such file"):
@@ -224,20 +224,20 @@ def test_a_refused_transaction_leaves_the_old_cut(hosts: Hosts, prober: Reachabi
     nft.commit([flush])  # the first half alone is taken
     assert prober.measure(frozenset()).mismatches(frozenset()) == ()
     nft.close()
-    lever.close()
+    injector.close()
 
 
 def test_a_cut_may_have_more_pairs_than_one_message_holds(hosts: Hosts) -> None:
     addresses = [f"10.77.1.{number}" for number in range(1, 61)]
-    with closing(NftLever(hosts.inside_switch)) as lever, closing(NftSocket(hosts.inside_switch)) as nft:
-        lever.apply(list(product(addresses, repeat=2)))
+    with closing(NftInjector(hosts.inside_switch)) as injector, closing(NftSocket(hosts.inside_switch)) as nft:
+        injector.apply(list(product(addresses, repeat=2)))
         assert filter_rules(nft, lambda _: False)[-1].text == "table ip lab, set cut: elements (3600)"
 
 
 def test_a_cut_beyond_the_send_buffer_names_the_kernels_limit(hosts: Hosts, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("nemesis.network.nft_socket._SEND_BYTES", 2**13)
-    with closing(NftLever(hosts.inside_switch)) as lever, pytest.raises(NftError, match=r"net\.core\.wmem_max"):
-        lever.apply(list(product((f"10.77.1.{number}" for number in range(1, 61)), repeat=2)))
+    with closing(NftInjector(hosts.inside_switch)) as injector, pytest.raises(NftError, match=r"net\.core\.wmem_max"):
+        injector.apply(list(product((f"10.77.1.{number}" for number in range(1, 61)), repeat=2)))
 
 
 def test_a_closed_lab_lets_its_namespaces_go() -> None:

@@ -15,8 +15,8 @@ from lab.hosts.networking.network import LabNetwork
 from lab.hosts.privileges import abilities
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
-from nemesis.flaws import LeverFlaw, with_flawed_levers
-from nemesis.levers.impairment import UNIMPAIRED
+from nemesis.flaws import InjectorFlaw, with_flawed_injectors
+from nemesis.injectors.impairment import UNIMPAIRED
 from nemesis.world import ProofTimeouts, World
 from tests.live.conftest import NAMES
 from tests.live.fixed_roles import FixedRoles
@@ -81,16 +81,16 @@ def test_a_partition_is_proven_beside_a_slow_and_lossy_line(with_cluster):
 
 
 @pytest.mark.flaws
-@pytest.mark.parametrize("flaw", [LeverFlaw.NO_WORSEN, LeverFlaw.HALF_WORSEN, LeverFlaw.NO_MEND])
+@pytest.mark.parametrize("flaw", [InjectorFlaw.NO_WORSEN, InjectorFlaw.HALF_WORSEN, InjectorFlaw.NO_MEND])
 @pytest.mark.parametrize("what", ["delay=2ms", "loss=3%"])
 def test_a_line_that_lies_is_found_out(with_cluster, flaw, what):
     async def story(cluster):
         fault_run = FaultRun(
-            "f1", parse(f"line:master,{what}").fault(), with_flawed_levers(world(cluster, SHORT), (flaw,))
+            "f1", parse(f"line:master,{what}").fault(), with_flawed_injectors(world(cluster, SHORT), (flaw,))
         )
         injected = await fault_run.inject()
         healed = await fault_run.heal()
-        lied = healed if flaw is LeverFlaw.NO_MEND else injected
+        lied = healed if flaw is InjectorFlaw.NO_MEND else injected
         assert lied.verified is Verified.FALSE, lied.evidence
 
     with_cluster(story)

@@ -14,7 +14,7 @@ from tests.model.transactions import TransactionalBroker
 
 
 class ModelInfrastructure(SimulatedInfrastructure):
-    """Tells the model of every lever that the lab pulls."""
+    """Tells the model of every injector that the lab pulls."""
 
     def __init__(self, scenario, checked, folder):
         super().__init__(checked.plan, checked.topology, folder, checked.seed)

@@ -61,7 +61,7 @@ class LogRun:
         return {
             f"{PROCESS}.roams": True,
             # A plan with load.retries tells the lab how many attempts a killed producer may have made.
-            "lab.load.workers.levers.end_as_unknown": lambda journal, invocation, fault, *_, **__: end_as_unknown(
+            "lab.load.workers.injectors.end_as_unknown": lambda journal, invocation, fault, *_, **__: end_as_unknown(
                 journal, invocation, fault, self.attempts
             ),
             f"{PROCESS}.send": lambda *arguments, **options: self._send(*arguments, **options),

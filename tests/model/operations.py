@@ -2,7 +2,7 @@
 
 import asyncio
 
-from nemesis.levers.custom_levers import CommandResult
+from nemesis.injectors.custom_injectors import CommandResult
 from tests.model.record import Command
 from tests.model.scenario import SLEEP, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep
 from tests.model.system import BROKER

@@ -18,7 +18,7 @@ from lab.plan.planfile import tables_text
 from lab.stages.checking.options import RunOptions
 from lab.stages.operations.operator_actions import Operator
 from nemesis.timing.write_orders import Destination, Sink
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from tests.examples import first_of_each
 from tests.model import application as flaws
 from tests.model.application import Shop
@@ -232,7 +232,7 @@ def test_another_member_does_not_take_the_backlog_of_a_held_consumer(tmp_path, f
 
 def refuse_gate(monkeypatch):
     monkeypatch.setattr(
-        "tests.model.virtual_try._Background.open_gate", mock.Mock(side_effect=LeverError("no seccomp"))
+        "tests.model.virtual_try._Background.open_gate", mock.Mock(side_effect=InjectorError("no seccomp"))
     )
 
 

@@ -47,8 +47,9 @@ UNDER_WAY_S = 1.0
 """So long a delivery may take, as far as the lab knows."""
 HEALING_S = 1.0
 """The lab has proven a healing at most so long after the model has felt it."""
-LEVER_S = 0.25
-"""The lab knows only to this precision when a lever has taken effect, since it takes time to pull and to prove it."""
+INJECTOR_S = 0.25
+"""The lab knows only to this precision when an injector has taken effect, since it takes time to pull and to prove
+it."""
 SILENT_SHARE = 0.1
 """Twice the share of unanswered sends that makes a run unknown."""
 
@@ -92,7 +93,7 @@ class Truth:
         commands = [command for command in self.record.commands if command.is_allowed_for(message)]
         if not commands or fate is None or not fate.causes & {DROP, SKIP}:
             return False
-        return not self.scenario.can_count or fate.at_s >= commands[0].begun_s - LEVER_S
+        return not self.scenario.can_count or fate.at_s >= commands[0].begun_s - INJECTOR_S
 
     def _outcomes_of_removed(self, message):
         """Return the right answers about a message that a command has removed."""
@@ -166,8 +167,8 @@ class Truth:
         hosts = self.record.consumer_hosts | self.record.brokers
         hits = [hit for hit in self.record.hits if hit.hosts & hosts]
         under_way_s = UNDER_WAY_S + self.scenario.handling_s if self.scenario.shape.consumers > 1 else 0
-        until_s = message.overtaken_s + under_way_s + LEVER_S
-        return [hit for hit in hits if hit.overlaps(message.sent_s - LEVER_S, until_s)]
+        until_s = message.overtaken_s + under_way_s + INJECTOR_S
+        return [hit for hit in hits if hit.overlaps(message.sent_s - INJECTOR_S, until_s)]
 
     def may_be_passed_at_start(self, message):
         """Tell whether a group that starts at the end can have passed a message as it joined: for the first time, or
@@ -242,7 +243,7 @@ class Truth:
 
         def lacked_majority(message, until_s):
             periods = self.record.without_majority
-            return any(p.begin_s + LEVER_S <= message.sent_s and until_s + HEALING_S < p.end_s for p in periods)
+            return any(p.begin_s + INJECTOR_S <= message.sent_s and until_s + HEALING_S < p.end_s for p in periods)
 
         read = alone if self.scenario.behaviour.claims_committed_reads else []
         return {

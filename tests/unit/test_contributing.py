@@ -25,7 +25,7 @@ def example_module(heading):
     return module
 
 
-def test_the_fault_is_proven_only_if_its_levers_work(monkeypatch):
+def test_the_fault_is_proven_only_if_its_injectors_work(monkeypatch):
     monkeypatch.setitem(sys.modules, "nemesis.processes.halt", example_module("A fault"))
     monkeypatch.setitem(vocabulary.MODULES, "halt", "nemesis.processes.halt")
     monkeypatch.setattr(catalogue, "KINDS", (*catalogue.KINDS, "halt"))

@@ -24,7 +24,7 @@ from lab.plan.planfile import build_plan, nearest, read_plan, write_plan
 from lab.plan.shipped_plans import SHIPPED
 from lab.plan.topology import watches_files
 from lab.stages.checking.simulation import REAL_FLAWS
-from nemesis.flaws import LeverFlaw
+from nemesis.flaws import InjectorFlaw
 
 FILE: Final = "flaws.toml"
 FIRST_SEED: Final = 501
@@ -56,7 +56,7 @@ class Row:
     @property
     def plan_key(self) -> str:
         """The key of the plan for this flaw: there is one for nodes, for the nemesis and for clients."""
-        if self.name in {flaw.value for flaw in LeverFlaw}:
+        if self.name in {flaw.value for flaw in InjectorFlaw}:
             return "lever_flaws"
         return "client_flaws" if self.name in {flaw.value for flaw in ClientFlaw} else "flaws"
 

@@ -1,7 +1,7 @@
 """``make soak``, ``make soak-dledger``: many runs with different seeds and mixed faults, all of which must be valid.
 
-Afterwards the soak test replaces each lever's injection and healing by a no-op, one in each run. The verdict must then
-be unknown, since the fault cannot be proven. Finally, no resources may be left on the machine. DLedger groups are
+Afterwards the soak test replaces each injector's injection and healing by a no-op, one in each run. The verdict must
+then be unknown, since the fault cannot be proven. Finally, no resources may be left on the machine. DLedger groups are
 tested with three and with five replicas.
 """
 
@@ -26,7 +26,7 @@ from lab.stages.checking.options import RunOptions
 from lab.stages.results.expectation import worst_verdict_code
 from lab.stages.results.outcome import NOT_RUN, Outcome
 from nemesis.catalogue import parse
-from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
+from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, InjectorFlaw
 from tools.campaigns.leaks import list_resources
 
 FIRST_SEED: Final = 1001
@@ -36,27 +36,27 @@ HEAD: Final = ("run", "seed", "expected", "found", "took", "detail")
 RUN_MAX_S: Final = 180.0  # a longer run has hung for some time, even if it ended
 
 NO_OP_FAULTS: Final = {
-    LeverFlaw.NO_CUT: "partition:isolate-master",
-    LeverFlaw.NO_RESTORE: "partition:isolate-slave",
-    LeverFlaw.NO_KILL: "kill:master",
-    LeverFlaw.NO_START: "kill:slave",
-    LeverFlaw.NO_PAUSE: "pause:master",
-    LeverFlaw.NO_RESUME: "pause:slave",
-    LeverFlaw.NO_DESTROY: "destroy:slave",
-    LeverFlaw.NO_PROMOTE: "promote:slave",
+    InjectorFlaw.NO_CUT: "partition:isolate-master",
+    InjectorFlaw.NO_RESTORE: "partition:isolate-slave",
+    InjectorFlaw.NO_KILL: "kill:master",
+    InjectorFlaw.NO_START: "kill:slave",
+    InjectorFlaw.NO_PAUSE: "pause:master",
+    InjectorFlaw.NO_RESUME: "pause:slave",
+    InjectorFlaw.NO_DESTROY: "destroy:slave",
+    InjectorFlaw.NO_PROMOTE: "promote:slave",
 }
-"""For each no-op flaw of a lever, a fault that uses the lever."""
+"""For each no-op flaw of an injector, a fault that uses the injector."""
 
 DLEDGER_NO_OP_FAULTS: Final = {
-    LeverFlaw.NO_CUT: "partition:isolate-leader",
-    LeverFlaw.NO_RESTORE: "partition:isolate-follower",
-    LeverFlaw.NO_KILL: "kill:leader",
-    LeverFlaw.NO_START: "kill:follower",
-    LeverFlaw.NO_PAUSE: "pause:leader",
-    LeverFlaw.NO_RESUME: "pause:follower",
-    LeverFlaw.NO_TRANSFER: "transfer:follower",
-    LeverFlaw.NO_ADD: "add",
-    LeverFlaw.NO_REMOVE: "remove:follower",
+    InjectorFlaw.NO_CUT: "partition:isolate-leader",
+    InjectorFlaw.NO_RESTORE: "partition:isolate-follower",
+    InjectorFlaw.NO_KILL: "kill:leader",
+    InjectorFlaw.NO_START: "kill:follower",
+    InjectorFlaw.NO_PAUSE: "pause:leader",
+    InjectorFlaw.NO_RESUME: "pause:follower",
+    InjectorFlaw.NO_TRANSFER: "transfer:follower",
+    InjectorFlaw.NO_ADD: "add",
+    InjectorFlaw.NO_REMOVE: "remove:follower",
 }
 """The same for DLedger groups."""
 
@@ -99,9 +99,9 @@ class SoakSettings:
     runs: int
     replicas: tuple[int | None, ...]
     """Numbers of replicas, each with all runs; None leaves the plan's number."""
-    flaws: tuple[LeverFlaw, ...]
-    """No-op flaws of levers, each tested in one run."""
-    faults: Mapping[LeverFlaw, str]
+    flaws: tuple[InjectorFlaw, ...]
+    """No-op flaws of injectors, each tested in one run."""
+    faults: Mapping[InjectorFlaw, str]
     """The fault for each flaw."""
 
 
@@ -133,8 +133,9 @@ def soak(
     return (ExitCode.INVALID if leaks and code is ExitCode.VALID else code), "\n".join(lines)
 
 
-def no_op_plan(flaw: LeverFlaw, settings: SoakSettings = MASTER_SLAVE) -> Plan:
-    """Return the plan of a short run in which a lever reports an injection or a healing that it did not carry out."""
+def no_op_plan(flaw: InjectorFlaw, settings: SoakSettings = MASTER_SLAVE) -> Plan:
+    """Return the plan of a short run in which an injector reports an injection or a healing that it did not carry
+    out."""
     base = plan_of(settings.plan, RunOptions(seed=FIRST_SEED))
     permanent = parse(settings.faults[flaw]).permanent
     step = FaultStep(

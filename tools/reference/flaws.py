@@ -5,7 +5,7 @@ from enum import StrEnum
 
 from checkers.declarations.check_names import name_of
 from lab.load.workloads.flaws import ClientFlaw
-from nemesis.flaws import LeverFlaw
+from nemesis.flaws import InjectorFlaw
 from nodes.flaws import Flaw
 from tools.campaigns.flawtable import Row, read_flaws
 from tools.reference.source_code import attribute_docstrings
@@ -19,7 +19,7 @@ def tables() -> Iterator[Table]:
     yield Table("Nodes: `--flaw`", head, _described(Flaw, rows))
     yield Table("Clients: `--client-flaw`", head, _described(ClientFlaw, rows))
     yield Table(
-        "Nemesis: `--lever-flaw`", ("flaw", "detected by"), [(code(flaw), "faults-proven") for flaw in LeverFlaw]
+        "Nemesis: `--lever-flaw`", ("flaw", "detected by"), [(code(flaw), "faults-proven") for flaw in InjectorFlaw]
     )
 
 

@@ -32,7 +32,7 @@ from lab.stages.results.footnotes import Footnotes
 from lab.stages.results.spread import Spread
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.modes import ModeChoice
-from nemesis.levers.operator_levers import Handover
+from nemesis.injectors.operator_injectors import Handover
 
 VALID: Final = "valid"
 INVALID: Final = "invalid"

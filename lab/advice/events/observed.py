@@ -16,7 +16,7 @@ from checkers.results.older_verdicts import handover_in
 from checkers.results.risk import RiskGap
 from checkers.results.summary import Interval, RecoveryState
 from lab.stages.results.outcome import Outcome
-from nemesis.levers.operator_levers import Handover
+from nemesis.injectors.operator_injectors import Handover
 
 NO_OUTAGE: Final = (None, RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 """Values of a fault's ``rto.state`` in verdict.json."""

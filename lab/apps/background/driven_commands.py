@@ -25,7 +25,7 @@ from lab.stages.operations.host_commands import OUTPUT_BYTES
 from lab.stages.tested_cluster.program_variables import invocation
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.command_step import TARGET_HOST, literal_arguments
-from nemesis.levers.custom_levers import Command, CommandResult, Removal
+from nemesis.injectors.custom_injectors import Command, CommandResult, Removal
 
 POLL_S: Final = 0.02
 SHELLS: Final = ("sh", "bash", "dash", "zsh", "fish")

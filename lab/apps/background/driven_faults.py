@@ -33,7 +33,7 @@ from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.catalogue import kind_of, parse
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Action, Fault, Record, Verified
-from nemesis.levers.custom_levers import Command, CommandResult
+from nemesis.injectors.custom_injectors import Command, CommandResult
 from nemesis.phrases import phrase_of
 from nemesis.user_fault import ONLY_IN_PLANS
 from nemesis.vocabulary import effects_of, kinds_with
@@ -49,7 +49,7 @@ BEFORE_LOAD: Final = f"{IDLE}-0"
 
 
 class _GivenCommands:
-    """Implements `nemesis.levers.custom_levers.Commands` with a function for each step, by its id."""
+    """Implements `nemesis.injectors.custom_injectors.Commands` with a function for each step, by its id."""
 
     def __init__(self) -> None:
         self.runners: dict[str, RunCommand] = {}

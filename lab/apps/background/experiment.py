@@ -31,7 +31,7 @@ from lab.stages.judging_phase import judge_recording
 from lab.stages.results.trusted_code import TrustedCode
 from lab.stages.results.unplanned import write_unplanned
 from nemesis.command_step import literal_arguments
-from nemesis.levers.custom_levers import Removal
+from nemesis.injectors.custom_injectors import Removal
 lazy from checkers.results.verdict import Verdict
 lazy from lab.stages.results.index_page import write_index
 

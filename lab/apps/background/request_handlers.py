@@ -80,7 +80,7 @@ from lab.systems.interface.contract import TopicUnreadError
 from lab.systems.interface.programs import Habit, ProgramGuide
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
 """By the type of a request, the function that takes it and returns its answer, or None for `Done`."""
@@ -354,7 +354,7 @@ LED_S: Final = 10.0
 
 
 class ClusterReset:
-    """Runs in the background process. Its methods raise LeverError with the reason why new nodes are needed."""
+    """Runs in the background process. Its methods raise InjectorError with the reason why new nodes are needed."""
 
     def __init__(self, cluster: TestCluster, masters: Masters) -> None:
         self._cluster = cluster
@@ -372,12 +372,12 @@ class ClusterReset:
         cluster = self._cluster
         emptying = self._cluster.system.abilities.emptying
         if emptying is None or not self._is_remembered:
-            raise LeverError("the system cannot delete its topics")
+            raise InjectorError("the system cannot delete its topics")
         if cluster.roles.unused_groups:
-            raise LeverError("a group of brokers must stay without the topic")
+            raise InjectorError("a group of brokers must stay without the topic")
         for node in cluster.topology.nodes:
             if cluster.supervisor.state(node) not in (NodeState.RUNNING, NodeState.ABSENT):  # a spare is absent
-                raise LeverError(f"{node} does not run")
+                raise InjectorError(f"{node} does not run")
         await emptying.delete_topics(await self._leaders(), created)
         await self._masters.create_topics(topics)
         await self._leaders()
@@ -391,7 +391,7 @@ class ClusterReset:
             if not reasons:
                 return list(dict.fromkeys(leaders))
             if clock.monotonic() >= deadline:
-                raise LeverError("; ".join(reasons))
+                raise InjectorError("; ".join(reasons))
             await asyncio.sleep(self._cluster.system.declaration.poll_s)
 
 

@@ -31,7 +31,7 @@ from lab.stages.tested_cluster.local_infrastructure import PRELOAD
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from nodes.pidfd import open_pidfd
 
 STOPPING: Final = Failure("the cluster is stopping: it was taken down meanwhile")
@@ -180,7 +180,7 @@ class Server:
                 self._send_host_socket(request.host, writer)
                 return None
             return await self._answer_unless_stopped(request)
-        except (LabError, LabBugError, CatalogueError, LeverError, OSError, ValueError) as error:
+        except (LabError, LabBugError, CatalogueError, InjectorError, OSError, ValueError) as error:
             return Failure(
                 masked_text(str(error), secrets_in(value)),
                 is_setup_error=concerns_load and isinstance(error, SetupError),

@@ -9,7 +9,7 @@ from checkers.programs.observations import Membership
 from lab.apps.control.request import Done, Request
 from lab.apps.programs.addresses import Addresses
 from lab.systems.interface.programs import ProgramGuide
-from nemesis.levers.custom_levers import Removal
+from nemesis.injectors.custom_injectors import Removal
 from nemesis.timing.write_orders import WriteOrder, WriteState
 
 

@@ -10,12 +10,12 @@ from lab.load.workloads.load_clock import LoadClock
 from lab.plan.topology import Queue
 from lab.stages.loading.service_watch import CATCH_UP_TIMEOUT_NS, POLL_S, ServiceWatch
 from lab.stages.tested_cluster.testcluster import TestCluster
-from nemesis.levers.watching import SendsSeen
+from nemesis.injectors.watching import SendsSeen
 
 
 class ProgramCounts:
     """When the producer has printed its keys, and how many the consumers have. Implements
-    `nemesis.levers.watching.Sends`.
+    `nemesis.injectors.watching.Sends`.
 
     Times are of the machine's monotonic clock, and ``start_ns`` is the beginning of the history on it.
     """

@@ -23,7 +23,7 @@ async def provoke_weak_answers(
     """Wait until a leader without followers has stored and answered a further message.
 
     Return why the fault tests nothing if no message came, and otherwise an empty string. The producer gets its longest
-    pause so far (``acknowledged_ns`` are the times of its keys), and the usual time to resume. Raises LeverError.
+    pause so far (``acknowledged_ns`` are the times of its keys), and the usual time to resume. Raises InjectorError.
     """
     answering_at_once = cluster.system.abilities.answering_at_once
     assert answering_at_once is not None, "a system that claims weak answers has this ability"

@@ -15,7 +15,7 @@ from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.programs import Entrance
 from nemesis.network.nft_socket import NftError
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 POLL_S: Final = 0.2
 
@@ -37,7 +37,7 @@ class ClusterEntrances:
         self._polling: asyncio.Task[None] | None = None
 
     async def open(self, host: str) -> None:
-        """Offer the addresses on a host, before a program starts there. Raises LeverError if an alias cannot be."""
+        """Offer the addresses on a host, before a program starts there. Raises InjectorError if an alias cannot be."""
         infrastructure = self._cluster.infrastructure
         if not isinstance(infrastructure, LocalInfrastructure):
             return
@@ -56,7 +56,7 @@ class ClusterEntrances:
         except (OSError, NftError) as error:
             self.obstacle = str(error)
             if self.aliases:
-                raise LeverError(f"the programs cannot get their aliases: {error}") from None
+                raise InjectorError(f"the programs cannot get their aliases: {error}") from None
             return
         with contextlib.suppress(OSError):
             infrastructure.hosts.set_sysctls(host, LATE_SYSCTLS)

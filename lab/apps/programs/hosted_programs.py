@@ -46,7 +46,7 @@ from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.programs import Habit
 from nemesis.timing.write_orders import PassOne, Release, Report, WriteGate, WriteState
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 RESTART_S: Final = 1.0
 """So long after its exit a supervised program is started again."""
@@ -78,7 +78,7 @@ class HostedPrograms:
         self._parse = lru_cache(CONNECTIONS_MAX)(self._habits_of)  # most connections are unchanged when asked again
 
     async def offer(self, request: OfferAddresses) -> None:
-        """Replace the reached ports and the aliases. Raises LeverError."""
+        """Replace the reached ports and the aliases. Raises InjectorError."""
         await self.reached.offer(request.addresses.reached, self._cluster.topology.clients, request.relay)
         self._entrances.aliases = request.addresses.aliases
 
@@ -91,7 +91,7 @@ class HostedPrograms:
         return Missed(others, seen.names(search_domains()), self._entrances.obstacle if others != tried else "")
 
     async def start(self, request: StartProgram) -> StartedProgram:
-        """Start a program. Raises LeverError, and ValueError for a wrong host or name."""
+        """Start a program. Raises InjectorError, and ValueError for a wrong host or name."""
         name = request.name
         host = request.host
         if host not in self._cluster.topology.clients and request.step is None:
@@ -162,7 +162,7 @@ class HostedPrograms:
         )
 
     async def order_writes(self, request: OrderWrites) -> ProgramWrites:
-        """Pass an order to the gate. Raises LeverError."""
+        """Pass an order to the gate. Raises InjectorError."""
         name = self._known_name(request.name)
         if (gate := self._gates.get(name)) is None:
             return ProgramWrites(WriteState(), obstacle=self._gate_obstacle)
@@ -183,7 +183,7 @@ class HostedPrograms:
         supervisor = self._cluster.supervisor
         try:
             await (supervisor.pause if request.is_paused else supervisor.resume)(self._known_name(request.name))
-        except LeverError:
+        except InjectorError:
             return Paused(is_changed=False)
         return Paused(is_changed=True)
 
@@ -192,7 +192,7 @@ class HostedPrograms:
         cluster = self._cluster
         try:
             gate = self._gates[name] = await cluster.infrastructure.write_gate()
-        except LeverError as error:
+        except InjectorError as error:
             self._gate_obstacle = str(error)
             return
         guide = cluster.system.abilities.guide
@@ -217,7 +217,7 @@ class HostedPrograms:
             await end(cluster.roles.topic)
 
     async def stop_for_operator(self, names: Sequence[str]) -> list[str]:
-        """Stop those of these programs that run, and return their names for a new start. Raises LeverError."""
+        """Stop those of these programs that run, and return their names for a new start. Raises InjectorError."""
         supervisor = self._cluster.supervisor
         self.played_kills.add(BY_OPERATOR)
         running = [name for name in names if supervisor.state(name) in ALIVE]
@@ -302,7 +302,7 @@ class HostedPrograms:
             if not last.expected and self._is_restarted(name, last):
                 await asyncio.sleep(RESTART_S)
                 if name not in self._retired:
-                    with contextlib.suppress(LeverError):  # it then shows as a program that does not go on
+                    with contextlib.suppress(InjectorError):  # it then shows as a program that does not go on
                         await supervisor.start(name)
 
     def _is_restarted(self, name: str, last: NodeExit | None) -> bool:

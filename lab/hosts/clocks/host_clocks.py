@@ -21,7 +21,7 @@ from lab.hosts.privileges import remedies
 from lab.hosts.processes.supervisor import Supervisor
 from lab.infrastructure import NodeSpec
 from lab.permissions import PRIVATE, READABLE
-from nemesis.world import LeverError, WrongTime
+from nemesis.world import InjectorError, WrongTime
 
 SOURCE: Final = Path(__file__).with_name("clock.c")
 COMPILE_S: Final = 60.0
@@ -31,15 +31,15 @@ PT_INTERP: Final = 3
 
 
 def build(folder: Path) -> Path:
-    """Compile the library into this folder, which takes a tenth of a second; return its path. Raises LeverError."""
+    """Compile the library into this folder, which takes a tenth of a second; return its path. Raises InjectorError."""
     library = folder / "clock.so"
     compiler = next((path for name in ("cc", "gcc", "clang") if (path := shutil.which(name))), None)
     if compiler is None:
-        raise LeverError(f"there is no C compiler; {remedies.install('gcc libc6-dev')}")
+        raise InjectorError(f"there is no C compiler; {remedies.install('gcc libc6-dev')}")
     argv = [compiler, "-std=gnu23", "-shared", "-fPIC", "-O2", "-o", str(library), str(SOURCE), "-ldl"]
     done = subprocess.run(argv, capture_output=True, text=True, timeout=COMPILE_S, check=False)
     if done.returncode:
-        raise LeverError(f"{' '.join(argv)}: {done.stderr.strip()[:300]}")
+        raise InjectorError(f"{' '.join(argv)}: {done.stderr.strip()[:300]}")
     return library
 
 
@@ -61,11 +61,11 @@ class Clocks:
         self._pages: dict[str, ClockPage] = {}
 
     def environment(self, spec: NodeSpec) -> Mapping[str, str]:
-        """Return the environment variables with which a program of this node must be started. Raises LeverError for a
-        statically linked program."""
+        """Return the environment variables with which a program of this node must be started. Raises InjectorError for
+        a statically linked program."""
         program = static_program(spec.argv)
         if program is not None:
-            raise LeverError(f"{program} is linked statically, so its clock cannot be changed")
+            raise InjectorError(f"{program} is linked statically, so its clock cannot be changed")
         if spec.name not in self._pages:
             page = self._pages[spec.name] = ClockPage(self._folder / spec.name)
             page.path.chmod(0o600)
@@ -107,7 +107,7 @@ class Clocks:
         try:
             return self._pages[node]
         except KeyError:
-            raise LeverError(f"{node} was never started, and has no clock yet") from None
+            raise InjectorError(f"{node} was never started, and has no clock yet") from None
 
 
 def _maps(pid: int, path: Path) -> bool:

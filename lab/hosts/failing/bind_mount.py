@@ -17,7 +17,7 @@ from typing import Final
 from lab.hosts.failing.disk_faults import DiskFaults
 from lab.hosts.processes.log_tails import LogTails
 from lab.hosts.storage.disks import DiskError, run_tool, when_free
-from nemesis.levers.disk_levers import DiskUse
+from nemesis.injectors.disk_injectors import DiskUse
 
 MAPPED: Final = ".mapped"
 """A sparse file beside the store, for the mapped writes of probes. A full disk might refuse to create it."""

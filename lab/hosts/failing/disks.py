@@ -24,8 +24,8 @@ from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.kernel.parent_thread import ParentThread
 from lab.hosts.processes.log_tails import LogTails
 from lab.hosts.storage.disks import DiskError
-from nemesis.levers.disk_levers import LOOK, DiskUse
-from nemesis.world import DiskFailure, DiskProbe, LeverError
+from nemesis.injectors.disk_injectors import LOOK, DiskUse
+from nemesis.world import DiskFailure, DiskProbe, InjectorError
 
 FILLER: Final = ".filler"  # beside the node's store, where the node does not see it
 BLOCK: Final = 4096
@@ -76,7 +76,7 @@ class FailingDisks:
         """End all disk faults at the end of a run. Otherwise nodes that wait for a hung disk could not be killed."""
         for node, troubles in self._troubles.items():
             troubles.clear()
-            with contextlib.suppress(LeverError):
+            with contextlib.suppress(InjectorError):
                 async with self.eased(node):  # also ends the NO_SYNC of a power cut that was cancelled
                     pass
 
@@ -98,7 +98,7 @@ class FailingDisks:
             self._eased[node] -= 1
             await self._renew(node)
 
-    # --- levers
+    # --- injectors
 
     async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
         """See ``nemesis.world.FailingDisks``."""
@@ -110,7 +110,7 @@ class FailingDisks:
                 try:
                     await asyncio.to_thread(_fill, self._filler(layer))
                 except OSError as error:
-                    raise LeverError(f"the disk of {node} cannot be filled: {error}") from error
+                    raise InjectorError(f"the disk of {node} cannot be filled: {error}") from error
             self._troubles[node][fault_id] = (trouble, wrong)
             await self._apply(node, layer)
         return f"the disk of {node}: {trouble.value}"
@@ -126,7 +126,7 @@ class FailingDisks:
                     await asyncio.to_thread(self._filler(layer).unlink, missing_ok=True)
             except OSError as error:  # a power cut may have shut the file system down
                 if was_full:
-                    raise LeverError(f"the disk of {node} stays full: {error}") from error
+                    raise InjectorError(f"the disk of {node} stays full: {error}") from error
             finally:
                 hits = await self._apply(node, layer)
         met = f", after {hits} requests had met it" if hits else ""
@@ -164,10 +164,10 @@ class FailingDisks:
             return DiskProbe(answered=False)
 
     async def use(self, node: str) -> DiskUse:
-        """See ``nemesis.levers.disk_levers.CountingDisks``."""
+        """See ``nemesis.injectors.disk_injectors.CountingDisks``."""
         try:
             return await asyncio.to_thread(self._layer(node).use)
-        except DiskError, LeverError:
+        except DiskError, InjectorError:
             return DiskUse()
 
     # --- inside
@@ -176,7 +176,7 @@ class FailingDisks:
         try:
             return self._layers[node]
         except KeyError:
-            raise LeverError(f"{node} has no disk that can fail") from None
+            raise InjectorError(f"{node} has no disk that can fail") from None
 
     def _is_full(self, node: str) -> bool:
         return any(trouble.fills for trouble, _ in self._troubles[node].values())
@@ -199,15 +199,17 @@ class FailingDisks:
         try:
             return await asyncio.to_thread(layer.go_wrong, reduce(DiskFaults.beside, wrongs, DiskFaults()))
         except DiskError as error:
-            raise LeverError(str(error)) from error
+            raise InjectorError(str(error)) from error
 
 
 def _refuse_unfit(layer: Layer, trouble: DiskFailure) -> None:
-    """Raise LeverError if a disk cannot fail in this way. Whether it has FUSE is decided when its cluster starts."""
+    """Raise InjectorError if a disk cannot fail in this way. Whether it has FUSE is decided when its cluster starts."""
     if isinstance(layer, BindMount) and trouble is not DiskFailure.FULL_NO_FUSE:
-        raise LeverError(f"how={trouble} needs FUSE, and the disks of this cluster were mounted without it")
+        raise InjectorError(f"how={trouble} needs FUSE, and the disks of this cluster were mounted without it")
     if not isinstance(layer, BindMount) and trouble is DiskFailure.FULL_NO_FUSE:
-        raise LeverError(f"how={trouble}: the disks of this cluster were mounted with FUSE; use how=full, or `lab run`")
+        raise InjectorError(
+            f"how={trouble}: the disks of this cluster were mounted with FUSE; use how=full, or `lab run`"
+        )
 
 
 def _fill(path: Path) -> None:

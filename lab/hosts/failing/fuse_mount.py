@@ -25,7 +25,7 @@ from lab.hosts.kernel.death_signal import with_death_signal
 from lab.hosts.kernel.memory_file import memory_file
 from lab.hosts.storage.disks import DiskError, when_free
 from lab.interpreter import python_command
-from nemesis.levers.disk_levers import DiskUse
+from nemesis.injectors.disk_injectors import DiskUse
 
 MS_NOSUID: Final = 2
 MS_NODEV: Final = 4

@@ -36,7 +36,7 @@ from lab.infrastructure import NodeSpec
 from lab.interpreter import UTF8_OPTIONS, python_command
 from nemesis.timing.file_moments import WRITES, FileMoment, FileOperation
 from nemesis.timing.write_orders import WriteOrder, WriteState
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 ANSWER_S: Final = 60.0
 LINE_BYTES: Final = 4 << 20
@@ -44,9 +44,9 @@ ENDED: Final = "the process that watches system calls has ended"
 
 
 def this_architecture() -> Architecture:
-    """Return the kind of this machine's processor. Raises LeverError for an unknown one."""
+    """Return the kind of this machine's processor. Raises InjectorError for an unknown one."""
     if (architecture := ARCHITECTURES.get(os.uname().machine)) is None:
-        raise LeverError(f"file operations can be watched only on {' and '.join(ARCHITECTURES)}")
+        raise InjectorError(f"file operations can be watched only on {' and '.join(ARCHITECTURES)}")
     return architecture
 
 
@@ -71,7 +71,7 @@ class FileGate:
     node at one.
 
     ``roles`` has the role of each node to watch. ``crashed_at`` names the kinds of operations at which earlier runs
-    have crashed a node, so that they do not count as new. Raises LeverError for an unknown processor.
+    have crashed a node, so that they do not count as new. Raises InjectorError for an unknown processor.
     """
 
     def __init__(
@@ -164,12 +164,12 @@ class FileGate:
         """Begin to wait for a file operation of one of ``nodes``, or of any if that is empty, and return the trap that
         will hold the node there.
 
-        Raises LeverError if such operations or these nodes are not watched.
+        Raises InjectorError if such operations or these nodes are not watched.
         """
         if moment.calls & WRITES and all(watched.call not in WRITES for watched in self._calls):
-            raise LeverError("the nodes' writes are not watched; start the cluster with cluster.file_moments = true")
+            raise InjectorError("the nodes' writes are not watched; start the cluster with cluster.file_moments = true")
         if nodes and self._roles.keys().isdisjoint(nodes):
-            raise LeverError("only the cluster's own nodes can be held at a file operation")
+            raise InjectorError("only the cluster's own nodes can be held at a file operation")
         number = next(self._numbers)
         trap = self._traps[number] = _Trap(self, number)
         order = {"do": "arm", "calls": sorted(moment.calls), "pattern": moment.pattern, "nth": moment.nth}
@@ -187,7 +187,7 @@ class FileGate:
             self._send(next(self._numbers), {"do": "release", "trap": number})
 
     async def take_counts(self) -> dict[str, int]:
-        """Return how often each kind of operation has come since the last call. Raises LeverError."""
+        """Return how often each kind of operation has come since the last call. Raises InjectorError."""
         return dict(await self._ask(next(self._numbers), {"do": "count"}))
 
     # --- inside
@@ -197,17 +197,17 @@ class FileGate:
         self._writer.write(json.dumps({**order, "number": number}).encode() + b"\n")
 
     async def _ask(self, number: int, order: Mapping[str, object]) -> Any:
-        """Send an order to the gate's process, and return its answer. Raises LeverError if it has ended or does not
+        """Send an order to the gate's process, and return its answer. Raises InjectorError if it has ended or does not
         answer."""
         if self.has_failed:
-            raise LeverError(ENDED)
+            raise InjectorError(ENDED)
         answer = self._answers[number] = asyncio.get_running_loop().create_future()
         self._send(number, order)
         try:
             async with asyncio.timeout(ANSWER_S):
                 return await answer
         except TimeoutError:
-            raise LeverError("the process that watches system calls does not answer") from None
+            raise InjectorError("the process that watches system calls does not answer") from None
         finally:
             del self._answers[number]
 
@@ -219,7 +219,7 @@ class FileGate:
         self.has_failed = True
         for answer in self._answers.values():
             if not answer.done():
-                answer.set_exception(LeverError(ENDED))
+                answer.set_exception(InjectorError(ENDED))
         for trap in self._traps.values():
             trap.is_decided.set()
 
@@ -246,11 +246,11 @@ class _Trap:
         self.is_decided = asyncio.Event()  # a node is held, or the gate's process has ended
 
     async def operation(self) -> FileOperation:
-        """Wait until a node is held, and return its file operation. Raises LeverError if the gate's process has
+        """Wait until a node is held, and return its file operation. Raises InjectorError if the gate's process has
         ended."""
         await self.is_decided.wait()
         if self.held is None:
-            raise LeverError(ENDED)
+            raise InjectorError(ENDED)
         return self.held
 
     def note_crash(self, operation: FileOperation) -> None:

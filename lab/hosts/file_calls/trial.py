@@ -18,7 +18,7 @@ from lab.hosts.file_calls.gate_process import DESCRIPTION_BYTES
 from lab.hosts.file_calls.listener import Listener
 from lab.hosts.file_calls.system_calls import WITHOUT_WRITES
 from nemesis.timing.file_moments import FileCall
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 TRIAL_S: Final = 20.0
 REMEDY: Final = "needs Linux 5.19 or newer, and in a container: --security-opt seccomp=unconfined --cap-add SYS_PTRACE"
@@ -30,7 +30,7 @@ def obstacle_to_holding() -> str:
     try:
         with tempfile.TemporaryDirectory(prefix="brokerlab-") as folder:
             return why_no_call_is_held(Path(folder))
-    except (LeverError, OSError) as error:
+    except (InjectorError, OSError) as error:
         return str(error) or type(error).__name__
 
 
@@ -38,7 +38,7 @@ def why_no_call_is_held(folder: Path) -> str:
     """Test whether this machine lets the lab hold a program at a file operation; return the reason and a remedy if not,
     else "".
 
-    It runs `mkdir` in ``folder`` under the filter, and decodes its call. Raises LeverError and OSError.
+    It runs `mkdir` in ``folder`` under the filter, and decodes its call. Raises InjectorError and OSError.
     """
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     with ours, theirs:

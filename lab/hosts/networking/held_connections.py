@@ -1,6 +1,6 @@
 """Holds open TCP connections between hosts, with one nftables table in the switch for each fault.
 
-Implements ``nemesis.levers.network_levers.HeldConnections``. The hosts' kernels keep what the switch drops, and
+Implements ``nemesis.injectors.network_injectors.HeldConnections``. The hosts' kernels keep what the switch drops, and
 retransmit it.
 """
 
@@ -15,7 +15,7 @@ from typing import Final
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.reachability import PROBE_PORT
 from lab.hosts.networking.socket_tables import LISTENING, Address, TcpSocket, tcp_sockets
-from nemesis.levers.network_levers import Arrivals
+from nemesis.injectors.network_injectors import Arrivals
 from nemesis.network.nft import (
     DESTINATION,
     DESTINATION_PORT,
@@ -25,7 +25,7 @@ from nemesis.network.nft import (
     add_table,
     delete_table,
 )
-from nemesis.world import LeverError, Pair
+from nemesis.world import InjectorError, Pair
 
 OPEN: Final = ("01", "08")  # ESTABLISHED and CLOSE_WAIT
 CLOSED_BY_OWNER: Final = ("04", "09", "0B")  # FIN_WAIT1, LAST_ACK and CLOSING
@@ -44,7 +44,7 @@ Link = tuple[Address, Address]
 
 
 class SocketProbe:
-    """Implements ``nemesis.levers.network_levers.HoldProbe``."""
+    """Implements ``nemesis.injectors.network_injectors.HoldProbe``."""
 
     def __init__(self, hosts: Hosts, pair: Pair) -> None:
         self._listener = hosts.socket_in(pair[1], socket.SOCK_STREAM)
@@ -89,7 +89,7 @@ class SocketProbe:
 
 @dataclass(slots=True)
 class _Hold:
-    """What the lever keeps of one fault."""
+    """What the injector keeps of one fault."""
 
     probes: list[SocketProbe] = field(default_factory=list)
     hosts: frozenset[str] = frozenset()
@@ -100,7 +100,7 @@ class _Hold:
 
 
 class LabHeldConnections:
-    """The held connections of one lab. Levers raise LeverError."""
+    """The held connections of one lab. Injectors raise InjectorError."""
 
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
@@ -129,7 +129,7 @@ class LabHeldConnections:
         own_probes = {probe.address for probe in hold.probes}
         held = hold.links | {link for link in links if not own_probes.isdisjoint(link)}
         if not held:
-            raise LeverError("not even the probe connections are open")
+            raise InjectorError("not even the probe connections are open")
         table = f"held{next(self._numbers)}"
         keys = [(*source, *destination) for source, destination in held]
         connections = DropSet("held", (SOURCE, SOURCE_PORT, DESTINATION, DESTINATION_PORT), keys)
@@ -210,4 +210,4 @@ class LabHeldConnections:
             for host in hosts:
                 self._hosts.set_sysctls(host, {ORPHAN_RETRIES: value})
         except OSError as error:
-            raise LeverError(str(error)) from None
+            raise InjectorError(str(error)) from None

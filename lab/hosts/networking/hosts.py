@@ -37,7 +37,7 @@ from lab.hosts.kernel.netns import (
 from lab.hosts.networking.endpoints import Endpoints, publishing_rules
 from lab.hosts.networking.libnftables import Nft
 from nemesis.network.nft_socket import NftError
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 HOSTS_MAX = 250
 """The host's number is the last octet of its address."""
@@ -358,7 +358,7 @@ class HostInterfaces:
         return f"unplugged eth{line} of {host}"
 
     async def plug(self, host: str, line: int) -> str:
-        """Take the switch's end up, and restore its route. Raises LeverError."""
+        """Take the switch's end up, and restore its route. Raises InjectorError."""
         await asyncio.to_thread(self._plug, host, line)
         return f"plugged in eth{line} of {host}"
 
@@ -370,6 +370,6 @@ class HostInterfaces:
         try:
             self._hosts.route_to(switch, state, line)
         except NetlinkError as error:
-            raise LeverError(f"{host} did not get its route over this interface back: {error}") from None
+            raise InjectorError(f"{host} did not get its route over this interface back: {error}") from None
         finally:
             switch.close()

@@ -14,7 +14,7 @@ from typing import Final
 
 from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.packet_relay import BUFFER_BYTES, BUFFER_S
-from nemesis.levers.impairment import Impairment, ProbeResult
+from nemesis.injectors.impairment import Impairment, ProbeResult
 from nemesis.world import Pair
 
 PROBES: Final = 2_000  # for all pairs together

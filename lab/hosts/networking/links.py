@@ -4,7 +4,7 @@ An nftables map in the switch marks the packets of each ordered pair of hosts wh
 routed through a device that delays, drops or repeats them before the switch forwards them; all other packets take the
 direct route. So do the probes that prove partitions: in a full queue they would be lost, and each proof would take
 seconds. Partitions work on both routes.
-Implements ``nemesis.levers.network_levers.Links``.
+Implements ``nemesis.injectors.network_injectors.Links``.
 """
 
 import asyncio
@@ -27,8 +27,8 @@ from lab.hosts.networking.libnftables import Nft
 from lab.hosts.networking.link_probes import cross
 from lab.hosts.networking.packet_relay import BUFFER_BYTES, BUFFER_S
 from lab.hosts.networking.reachability import PROBE_PORT
-from nemesis.levers.impairment import UNIMPAIRED, Impairment, ProbeResult
-from nemesis.world import LeverError, Pair
+from nemesis.injectors.impairment import UNIMPAIRED, Impairment, ProbeResult
+from nemesis.world import InjectorError, Pair
 
 TABLE: Final = "lablines"
 DEVICE: Final = "line"
@@ -66,7 +66,7 @@ class LinkEmulator(Protocol):
 
     def apply(self, lines: Addressed) -> Mapping[tuple[str, str], int]:
         """Degrade the links between these pairs of addresses; return the mark that each pair's packets must have.
-        Blocking. Raises LeverError."""
+        Blocking. Raises InjectorError."""
         ...
 
     def close(self) -> None:
@@ -133,7 +133,7 @@ class PacketRelay:
             self._program.kill()
             _, error = self._program.communicate()
             last_line = error.strip().splitlines()[-1:] or ["no error message"]
-            raise LeverError(f"the packet relay ended: {last_line[0]}")
+            raise InjectorError(f"the packet relay ended: {last_line[0]}")
 
 
 class Netem:
@@ -144,9 +144,9 @@ class Netem:
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
         if shutil.which("tc") is None:
-            raise LeverError("tc is missing, which sets up netem")
+            raise InjectorError("tc is missing, which sets up netem")
         self._marks: dict[tuple[Impairment, tuple[str, str] | None], int] = {}
-        self._marks[UNIMPAIRED, None] = self._make(UNIMPAIRED)  # raises LeverError if the kernel has no netem
+        self._marks[UNIMPAIRED, None] = self._make(UNIMPAIRED)  # raises InjectorError if the kernel has no netem
         self._disable_offload()
 
     def apply(self, lines: Addressed) -> Mapping[tuple[str, str], int]:
@@ -180,7 +180,7 @@ class Netem:
             interface_up(far)
             done = subprocess.run(command, capture_output=True, text=True, timeout=ANSWER_S, check=False)
         if done.returncode:
-            raise LeverError(f"no netem in this kernel ({done.stderr.strip()})")
+            raise InjectorError(f"no netem in this kernel ({done.stderr.strip()})")
 
     def _disable_offload(self) -> None:
         """Make hosts send single packets instead of segments of dozens of packets, so that loss and delay affect each
@@ -225,19 +225,19 @@ class LabLinks:
         self._lock = asyncio.Lock()
 
     async def open(self) -> str:
-        """Set up the emulation; return the name of the emulator. Raises LeverError if this machine has none."""
+        """Set up the emulation; return the name of the emulator. Raises InjectorError if this machine has none."""
         async with self._lock:
             return (await asyncio.to_thread(self._open)).name
 
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
-        """Degrade these links, in addition to the present faults. Raises LeverError."""
+        """Degrade these links, in addition to the present faults. Raises InjectorError."""
         async with self._lock:
             await asyncio.to_thread(self._change, {**self._faults, fault_id: lines})
             assert self._emulator is not None
             return f"{self._emulator.name}: {len(lines)} ordered pairs"
 
     async def mend(self, fault_id: str) -> str:
-        """End the effects of this fault. Raises LeverError."""
+        """End the effects of this fault. Raises InjectorError."""
         async with self._lock:
             remaining = {other: impairments for other, impairments in self._faults.items() if other != fault_id}
             await asyncio.to_thread(self._change, remaining)
@@ -274,9 +274,9 @@ class LabLinks:
         for emulator in self._emulators:
             try:
                 return emulator(self._hosts)
-            except LeverError as error:
+            except InjectorError as error:
                 failures.append(str(error))
-        raise LeverError("; ".join(failures))
+        raise InjectorError("; ".join(failures))
 
     def _change(self, faults: dict[str, Mapping[Pair, Impairment]]) -> None:
         combined: dict[Pair, Impairment] = {}
@@ -298,7 +298,7 @@ class LabLinks:
 
 
 def route_marked(switch_fd: int, device: str, mark: int, *, far: str = "") -> None:
-    """Make packets with this mark leave the switch through the device. Raises LeverError.
+    """Make packets with this mark leave the switch through the device. Raises InjectorError.
 
     ``far`` is the device through which they come back, if it is another one.
     """
@@ -323,6 +323,6 @@ def route_marked(switch_fd: int, device: str, mark: int, *, far: str = "") -> No
         link.route("add", dst="0.0.0.0/0", oif=index, table=ROUTES + mark, **hop)
         link.rule("add", fwmark=mark, table=ROUTES + mark, priority=ROUTES + mark)
     except (NetlinkError, OSError) as error:
-        raise LeverError(f"packets cannot be routed by their mark: {error}") from None
+        raise InjectorError(f"packets cannot be routed by their mark: {error}") from None
     finally:
         link.close()

@@ -29,13 +29,13 @@ from nemesis.network.nft import (
     SOURCE,
     SOURCE_PORT,
     DropSet,
-    NftLever,
+    NftInjector,
     add_table,
     delete_table,
 )
 from nemesis.network.nft_socket import NftError, NftSocket
-from nemesis.world import LeverError, Matrix, Pair
-lazy from nemesis.network.iptables import IptablesLever
+from nemesis.world import InjectorError, Matrix, Pair
+lazy from nemesis.network.iptables import IptablesInjector
 
 
 class LeverName(StrEnum):
@@ -45,26 +45,28 @@ class LeverName(StrEnum):
     IPTABLES = "iptables"
 
 
-class Lever(Protocol):
+class Injector(Protocol):
     """Cuts links: it drops the packets between given ordered pairs of addresses."""
 
     name: str
 
     def apply(self, pairs: Sequence[tuple[str, str]]) -> str:
-        """Cut exactly these pairs; return a description of what was done. Blocking. Raises LeverError."""
+        """Cut exactly these pairs; return a description of what was done. Blocking. Raises InjectorError."""
         ...
 
     def close(self) -> None:
-        """Free what the lever has opened in this process."""
+        """Free what the injector has opened in this process."""
         ...
 
 
 class LabNetwork:
     """The network of one lab. Call ``open()`` before the first fault and ``close()`` at the end."""
 
-    def __init__(self, hosts: Hosts, *, lever: LeverName = LeverName.NFT) -> None:
+    def __init__(self, hosts: Hosts, *, injector: LeverName = LeverName.NFT) -> None:
         self._hosts = hosts
-        self._lever: Lever = NftLever(hosts.inside_switch) if lever is LeverName.NFT else _iptables_lever(hosts)
+        self._injector: Injector = (
+            NftInjector(hosts.inside_switch) if injector is LeverName.NFT else _iptables_injector(hosts)
+        )
         self.lines = LabLinks(hosts)
         self.ports = LabPortFilter(hosts)
         self.holds = LabHeldConnections(hosts)
@@ -72,7 +74,7 @@ class LabNetwork:
         self._listings: list[tuple[str, int, NftSocket | None]] = []
         self._at_start: list[tuple[str, FilterRule]] = []
         self._cuts: dict[str, frozenset[Pair]] = {}
-        self._lever_lock = asyncio.Lock()
+        self._injector_lock = asyncio.Lock()
         self._probe_lock = asyncio.Lock()
 
     async def open(self) -> None:
@@ -91,7 +93,7 @@ class LabNetwork:
     def close(self) -> None:
         """Close sockets and handles; the rules disappear with their namespaces."""
         self._prober.close()
-        self._lever.close()
+        self._injector.close()
         self.lines.close()
         self.holds.close()
         for _, _, nft in self._listings:
@@ -104,13 +106,13 @@ class LabNetwork:
         return self._hosts.names()
 
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
-        """Cut these ordered pairs, in addition to the cuts of other faults. Raises LeverError."""
-        async with self._lever_lock:
+        """Cut these ordered pairs, in addition to the cuts of other faults. Raises InjectorError."""
+        async with self._injector_lock:
             return await self._change({**self._cuts, fault_id: pairs})
 
     async def restore(self, fault_id: str) -> str:
-        """End this fault's cuts. Raises LeverError."""
-        async with self._lever_lock:
+        """End this fault's cuts. Raises InjectorError."""
+        async with self._injector_lock:
             return await self._change({other: pairs for other, pairs in self._cuts.items() if other != fault_id})
 
     async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
@@ -146,9 +148,9 @@ class LabNetwork:
             (host for pairs in cuts.values() for pair in sorted(pairs) for host in pair if host not in names), ""
         )
         if unknown_host:
-            raise LeverError(f"no host is called {unknown_host}")
+            raise InjectorError(f"no host is called {unknown_host}")
         addresses = [(self._hosts.address(a), self._hosts.address(b)) for a, b in union]
-        done = await asyncio.to_thread(self._lever.apply, addresses)
+        done = await asyncio.to_thread(self._injector.apply, addresses)
         self._cuts = cuts
         return done
 
@@ -212,7 +214,7 @@ CONNECT_S: Final = 0.5
 
 
 class LabPortFilter:
-    """The blocked ports of one lab. Levers raise LeverError."""
+    """The blocked ports of one lab. Injectors raise InjectorError."""
 
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
@@ -258,8 +260,8 @@ class LabPortFilter:
         return set(self._tables.values())
 
 
-def _iptables_lever(hosts: Hosts) -> Lever:
-    """Return what cuts links with iptables. Raises LeverError if that program is missing."""
+def _iptables_injector(hosts: Hosts) -> Injector:
+    """Return what cuts links with iptables. Raises InjectorError if that program is missing."""
     if shutil.which("iptables") is None:
-        raise LeverError(f"iptables is missing; {remedies.install('iptables')}")
-    return IptablesLever(hosts)
+        raise InjectorError(f"iptables is missing; {remedies.install('iptables')}")
+    return IptablesInjector(hosts)

@@ -1,6 +1,6 @@
 """Offers ports of this machine on the loopback interface of some hosts, and takes them away as a fault.
 
-Implements ``nemesis.levers.network_levers.DatabasePorts``. The relay of `machine_ports` carries the connections.
+Implements ``nemesis.injectors.network_injectors.DatabasePorts``. The relay of `machine_ports` carries the connections.
 """
 
 import asyncio
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from lab.hosts.networking.machine_ports import CONNECT_S, LOOPBACK, READY
 from lab.hosts.networking.socket_tables import LISTENING, tcp_sockets
 from lab.infrastructure import Hosts
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 
 @dataclass(slots=True)
@@ -27,7 +27,7 @@ class _Outage:
 
 
 class ReachedPorts:
-    """The ports that programs reach; none before `offer`. Its methods raise LeverError."""
+    """The ports that programs reach; none before `offer`. Its methods raise InjectorError."""
 
     def __init__(self, hosts: Hosts) -> None:
         self._hosts = hosts
@@ -50,7 +50,7 @@ class ReachedPorts:
                     with contextlib.suppress(OSError):  # the kernel may have no IPv6
                         self._bind(host, socket.AF_INET6, LOOPBACK[1], port)
         except OSError as error:
-            raise LeverError(f"the programs' hosts cannot offer the port {port}: {error.strerror}") from None
+            raise InjectorError(f"the programs' hosts cannot offer the port {port}: {error.strerror}") from None
         await self._forward()
 
     async def cut(self, fault_id: str) -> int:
@@ -88,7 +88,7 @@ class ReachedPorts:
 
     async def close(self) -> None:
         """Offer no port any more."""
-        with contextlib.suppress(LeverError):
+        with contextlib.suppress(InjectorError):
             await self._end_forwarding()
         while self._sockets:
             self._sockets.pop().close()
@@ -118,7 +118,7 @@ class ReachedPorts:
                 raise ConnectionResetError
         except OSError as error:
             link.close()
-            raise LeverError(f"the relay to this machine's ports does not answer: {error!r}") from None
+            raise InjectorError(f"the relay to this machine's ports does not answer: {error!r}") from None
         self._link = link
 
     async def _end_forwarding(self) -> int:
@@ -130,7 +130,7 @@ class ReachedPorts:
                 link.shutdown(socket.SHUT_WR)
                 return int(await _answer(link))
             except (OSError, ValueError) as error:
-                raise LeverError(f"the relay to this machine's ports does not answer: {error!r}") from None
+                raise InjectorError(f"the relay to this machine's ports does not answer: {error!r}") from None
 
 
 async def _answer(link: socket.socket) -> bytes:

@@ -43,10 +43,10 @@ from lab.hosts.storage.disks import DiskError, Disks, FileSystem
 from lab.infrastructure import NodeSpec
 from lab.permissions import PRIVATE
 from nemesis.effects import Need
-from nemesis.levers.impairment import Impairment, render_deviations
-from nemesis.network.nft import NftLever
+from nemesis.injectors.impairment import Impairment, render_deviations
+from nemesis.network.nft import NftInjector
 from nemesis.network.nft_socket import NftError
-from nemesis.world import DiskFailure, LeverError
+from nemesis.world import DiskFailure, InjectorError
 from nodes import compiled
 from nodes.pidfd import open_pidfd
 from nodes.store.kernel_sync import KernelSync, KernelSyncUnavailable
@@ -162,7 +162,7 @@ def _probes() -> None:
 def _nft() -> None:
     def trial(fd: int) -> None:
         try:
-            NftLever(lambda: inside(fd)).close()
+            NftInjector(lambda: inside(fd)).close()
         except NftError as error:
             raise _LackingError(f"kernel without nf_tables parts: {error}") from None
 
@@ -203,7 +203,7 @@ def _line() -> None:
 
     try:
         wrong_delays = asyncio.run(trial())
-    except LeverError as error:
+    except InjectorError as error:
         raise _LackingError(f"{error}; {remedies.for_netem()}") from None
     if wrong_delays:
         raise _LackingError(
@@ -267,14 +267,14 @@ def _death_signal() -> None:
     with _scratch_folder() as folder:
         try:
             failure = _failure_of_node(NodeSpec("a", "a", argv, 0, folder / "a"))
-        except (LeverError, OSError) as error:
+        except (InjectorError, OSError) as error:
             failure = str(error)
     if failure is not None:
         raise _LackingError(f"no node can start: {failure}")
 
 
 def _failure_of_node(spec: NodeSpec) -> str | None:
-    """Run a node to its end on a scratch host. Return its error output if it fails. Raises LeverError."""
+    """Run a node to its end on a scratch host. Return its error output if it fails. Raises InjectorError."""
 
     async def exit_code(hosts: Hosts, parent_thread: ParentThread) -> int | None:
         supervisor = Supervisor(hosts, parent_thread, use_cgroups=spec.container is None)
@@ -323,7 +323,7 @@ def _containers() -> None:
             failure = _failure_of_node(NodeSpec("a", "a", (), 0, folder / "a", container=container))
         except SetupError as error:
             raise _LackingError(str(error)) from None
-        except LeverError as error:
+        except InjectorError as error:
             raise _LackingError(f"{error}; without root, overlays need Linux 5.11 or newer") from None
     if failure is not None:
         raise _LackingError(f"crun says: {failure}")
@@ -387,7 +387,7 @@ def _fuse() -> None:
             await disks.trouble("scratch", "doctor", DiskFailure.FAIL_WRITES, 0.0)
             after = await disks.look("scratch", COMMAND_TIMEOUT_S)
             await disks.close()
-        except (DiskError, LeverError) as error:
+        except (DiskError, InjectorError) as error:
             raise _LackingError(remedies.for_device(error, "fuse")) from None
         finally:
             parent_thread.close()

@@ -19,7 +19,7 @@ from lab.hosts.kernel.cgroups import Cgroup, Tree, find_tree
 from lab.hosts.kernel.death_signal import with_death_signal
 from lab.hosts.manifest import Kind, Manifest
 from lab.hosts.processes.supervisor import Supervisor
-from nemesis.world import LeverError, LimitProbe, Share
+from nemesis.world import InjectorError, LimitProbe, Share
 
 PERIOD_US: Final = 20_000  # short, so that a limited node is slow, not unresponsive for long
 TURN_US: Final = 1_000  # the smallest quota that the kernel accepts
@@ -29,8 +29,8 @@ UNLIMITED: Final = 1 << 60
 
 
 class Limits:
-    """The limits of all nodes of one lab, whose supervisor was made ``with_limits``. Raises LeverError if this process
-    cannot use the controllers."""
+    """The limits of all nodes of one lab, whose supervisor was made ``with_limits``. Raises InjectorError if this
+    process cannot use the controllers."""
 
     def __init__(self, supervisor: Supervisor, manifest: Manifest | None = None) -> None:
         cgroups = supervisor.cgroups
@@ -41,7 +41,7 @@ class Limits:
             self._tree = tree
             self._prefix = f"brokerlab-{os.getpid()}-{os.urandom(4).hex()}-"
         else:
-            raise LeverError("this process cannot limit CPU time or memory; `lab doctor` says what to change")
+            raise InjectorError("this process cannot limit CPU time or memory; `lab doctor` says what to change")
         self._supervisor = supervisor
         self._manifest = manifest
         self._nodes: set[str] = set()  # those with cgroups of version 1
@@ -75,7 +75,7 @@ class Limits:
             (cpu / "cpu.cfs_quota_us").write_text(str(quota))
             _set_memory(memory, share.memory)
         except OSError as error:
-            raise LeverError(f"{node} cannot be limited: {error}") from error
+            raise InjectorError(f"{node} cannot be limited: {error}") from error
         return _render_limits(node, share)
 
     async def look(self, node: str) -> LimitProbe:
@@ -96,7 +96,7 @@ class Limits:
                 quota, period = ((cpu / f"cpu.cfs_{name}_us").read_text().strip() for name in ("quota", "period"))
                 memory_limit = (memory / "memory.limit_in_bytes").read_text().strip()
         except OSError as error:
-            raise LeverError(f"the limits of {node} cannot be read: {error}") from error
+            raise InjectorError(f"the limits of {node} cannot be read: {error}") from error
         return LimitProbe(
             share,
             None if quota in ("max", "-1") else int(quota) / int(period),

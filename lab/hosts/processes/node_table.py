@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Protocol
 
 from lab.infrastructure import NodeExit, NodeSpec
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 
 class _HasPid(Protocol):
@@ -32,7 +32,7 @@ class NodeTable[Process: _HasPid](ABC):
         """Kill the node if it runs, and delete its store."""
 
     async def delete_store(self, node: str) -> str:
-        """Delete the store of a dead node as an operator would, who means to start it again. Raises LeverError."""
+        """Delete the store of a dead node as an operator would, who means to start it again. Raises InjectorError."""
         done = await self.destroy(node, "")
         del self._destroyed[node]
         self._emptied.add(node)
@@ -47,14 +47,14 @@ class NodeTable[Process: _HasPid](ABC):
         self._specs[spec.name] = spec
 
     def spec(self, node: str) -> NodeSpec:
-        """Return how the node runs. Raises LeverError for an unknown node."""
+        """Return how the node runs. Raises InjectorError for an unknown node."""
         try:
             return self._specs[node]
         except KeyError:
-            raise LeverError(f"no node is called {node}") from None
+            raise InjectorError(f"no node is called {node}") from None
 
     async def spawn(self, spec: NodeSpec) -> int:
-        """Declare and start a node; return its process id without waiting until it is ready. Raises LeverError."""
+        """Declare and start a node; return its process id without waiting until it is ready. Raises InjectorError."""
         self.declare(spec)
         await self.start(spec.name)
         return self._processes[spec.name].pid

@@ -38,7 +38,7 @@ from lab.hosts.processes.node_process import NodeProcess
 from lab.hosts.processes.node_table import NodeTable
 from lab.infrastructure import NodeExit, NodeNotReadyError, NodeSpec
 from lab.permissions import follow_private_parent, read_file
-from nemesis.world import LeverError, NodeState, PortState
+from nemesis.world import InjectorError, NodeState, PortState
 lazy from lab.hosts.containers.bundle import stop_signal_of
 lazy from lab.hosts.containers.runtime import Containers, Launch
 lazy from lab.hosts.file_calls.gate import FileGate
@@ -76,7 +76,7 @@ class Supervisor(NodeTable[NodeProcess]):
         self.place: Callable[[str, int], None] = lambda node, pid: None
         """Called in the parent thread with each node and its process id, as soon as the process exists."""
         self.environment: Callable[[NodeSpec], Mapping[str, str]] = lambda _: {}
-        """Returns further environment variables for a node; raises LeverError if the node must not be started."""
+        """Returns further environment variables for a node; raises InjectorError if the node must not be started."""
         self.machines: Machines | None = None
         """Gives each host its own processes and folders; without it, a host has only its own network."""
         self.timer_slack_ns = INHERITED
@@ -116,14 +116,14 @@ class Supervisor(NodeTable[NodeProcess]):
         self._changing.setdefault(spec.name, asyncio.Lock())
 
     async def start(self, node: str) -> str:
-        """Start the node's next incarnation. Raises LeverError if it runs already or cannot be executed."""
+        """Start the node's next incarnation. Raises InjectorError if it runs already or cannot be executed."""
         spec = self.spec(node)
         async with self._changing[node]:
             return await self._start(node, spec)
 
     async def _start(self, node: str, spec: NodeSpec) -> str:
         if self._running(node) is not None:
-            raise LeverError(f"{node} runs already")
+            raise InjectorError(f"{node} runs already")
         starting = asyncio.ensure_future(self._begin(node, spec))
         self._starting.add(starting)
         starting.add_done_callback(self._starting.discard)
@@ -139,7 +139,7 @@ class Supervisor(NodeTable[NodeProcess]):
             else:
                 popen, cgroup, pid = await self._start_container(spec)
         except OSError as error:
-            raise LeverError(f"{node} cannot be started: {error}") from error
+            raise InjectorError(f"{node} cannot be started: {error}") from error
         self.cleanup.add(pid)
         process = NodeProcess(popen, pid, incarnation, cgroup, is_program=spec.is_program)
         self.starts.setdefault(node, []).append(began_ns)
@@ -166,11 +166,11 @@ class Supervisor(NodeTable[NodeProcess]):
         """See `lab.infrastructure.RunsContainers`."""
         self._running_process(node)
         if not self.has_container(node):
-            raise LeverError(f"{node} is not a container")
+            raise InjectorError(f"{node} is not a container")
         try:
             return await self.containers.run_in(node, argv, timeout_s)
         except OSError as error:
-            raise LeverError(f"no command can be run in {node}: {error}") from error
+            raise InjectorError(f"no command can be run in {node}: {error}") from error
 
     def listening_ports(self, node: str) -> list[int]:
         """See `lab.infrastructure.RunsContainers`."""
@@ -238,10 +238,10 @@ class Supervisor(NodeTable[NodeProcess]):
             await process.exited.wait()
         return next(exit_ for exit_ in reversed(self.exits) if exit_.node == node and exit_.pid == process.pid)
 
-    # --- levers
+    # --- injectors
 
     async def kill(self, node: str, fault_id: str) -> str:
-        """SIGKILL the node and its children; return after the process was reaped. Raises LeverError if it does not
+        """SIGKILL the node and its children; return after the process was reaped. Raises InjectorError if it does not
         run."""
         self.spec(node)
         async with self._changing[node]:
@@ -261,7 +261,7 @@ class Supervisor(NodeTable[NodeProcess]):
     ) -> str:
         """Pause the node, call `before`, SIGKILL the node, and call `after`; both functions run in the parent thread.
 
-        The node cannot be started before `after` has returned. Raises LeverError if it does not run.
+        The node cannot be started before `after` has returned. Raises InjectorError if it does not run.
         """
         self.spec(node)
         async with self._changing[node]:
@@ -306,18 +306,19 @@ class Supervisor(NodeTable[NodeProcess]):
         return f"{by.name} {node} pid {process.pid}"
 
     async def destroy(self, node: str, fault_id: str) -> str:
-        """SIGKILL the node if it runs, and delete its store folder. Raises LeverError if the folder is already gone."""
+        """SIGKILL the node if it runs, and delete its store folder. Raises InjectorError if the folder is already
+        gone."""
         spec = self.spec(node)
         async with self._changing[node]:
             return await self._destroy(node, spec, fault_id)
 
     async def _destroy(self, node: str, spec: NodeSpec, fault_id: str) -> str:
         if spec.store is None:
-            raise LeverError(f"{node} has no store folder")
+            raise InjectorError(f"{node} has no store folder")
         if self.state(node) is NodeState.DESTROYED:
-            raise LeverError(f"{node} is destroyed already")
+            raise InjectorError(f"{node} is destroyed already")
         if await self.store_gone(node):  # otherwise a store that never existed would count as destroyed
-            raise LeverError(f"{node} has no store at {spec.store} that could be destroyed")
+            raise InjectorError(f"{node} has no store at {spec.store} that could be destroyed")
         steps = []
         if self._running(node) is not None:
             steps.append(await self._kill(node, fault_id))
@@ -329,10 +330,11 @@ class Supervisor(NodeTable[NodeProcess]):
         return ", ".join([*steps, f"deleted {spec.store}"])
 
     async def pause(self, node: str) -> str:
-        """Freeze the node's cgroup, or SIGSTOP its process group. Raises LeverError if it does not run or is paused."""
+        """Freeze the node's cgroup, or SIGSTOP its process group. Raises InjectorError if it does not run or is
+        paused."""
         process = self._running_process(node)
         if process.paused:
-            raise LeverError(f"{node} is paused already")
+            raise InjectorError(f"{node} is paused already")
         process.paused = True
         if process.cgroup is not None:
             process.cgroup.freeze(True)
@@ -341,10 +343,10 @@ class Supervisor(NodeTable[NodeProcess]):
         return f"SIGSTOP {node} pid {process.pid}"
 
     async def resume(self, node: str) -> str:
-        """Undo ``pause``. Raises LeverError if the node is dead or not paused."""
+        """Undo ``pause``. Raises InjectorError if the node is dead or not paused."""
         process = self._running_process(node)
         if not process.paused:
-            raise LeverError(f"{node} is not paused")
+            raise InjectorError(f"{node} is not paused")
         process.paused = False
         if process.cgroup is not None:
             process.cgroup.freeze(False)
@@ -477,7 +479,7 @@ class Supervisor(NodeTable[NodeProcess]):
         self.spec(node)
         process = self._running(node)
         if process is None:
-            raise LeverError(f"{node} is not running")
+            raise InjectorError(f"{node} is not running")
         return process
 
     async def _until_exit(self, node: str, process: NodeProcess) -> None:
@@ -485,7 +487,7 @@ class Supervisor(NodeTable[NodeProcess]):
             async with asyncio.timeout(EXIT_WAIT_S):
                 await process.exited.wait()
         except TimeoutError:
-            raise LeverError(f"{node} pid {process.pid} did not end within {EXIT_WAIT_S:g} s of SIGKILL") from None
+            raise InjectorError(f"{node} pid {process.pid} did not end within {EXIT_WAIT_S:g} s of SIGKILL") from None
 
     def _reap(self, node: str, process: NodeProcess) -> None:
         loop = asyncio.get_running_loop()

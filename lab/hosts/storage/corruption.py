@@ -14,7 +14,7 @@ from typing import Final
 
 from lab.hosts.processes.supervisor import Supervisor
 from lab.permissions import ForeignError, open_below, regular_files
-from nemesis.world import LeverError, NothingStoredError
+from nemesis.world import InjectorError, NothingStoredError
 from nodes.remoting.message import MAGIC_V1, RecordError, decode_record
 
 WINDOW: Final = 4 << 20
@@ -50,7 +50,7 @@ class Corruption:
         """See ``nemesis.world.Corruption``."""
         store = self._supervisor.spec(node).store
         if store is None:
-            raise LeverError(f"{node} stores nothing")
+            raise InjectorError(f"{node} stores nothing")
         visible_store = self._supervisor.parent_thread.view(store)
         try:
             bit = await asyncio.to_thread(_choose, visible_store, self._supervisor.spec(node).message_files)
@@ -58,7 +58,7 @@ class Corruption:
                 raise NothingStoredError(f"{node} has stored no whole message yet that could be damaged")
             await asyncio.to_thread(_put, bit, bit.original ^ 1)
         except OSError as error:
-            raise LeverError(f"the store of {node} cannot be damaged: {error}") from error
+            raise InjectorError(f"the store of {node} cannot be damaged: {error}") from error
         self._bits[node, fault_id] = bit
         return f"flipped a bit of {node} at byte {bit.position} of {bit.path.relative_to(visible_store)}"
 
@@ -74,7 +74,7 @@ class Corruption:
         except FileNotFoundError:  # the node deleted it, or lost its disk
             return f"the damaged file of {node} is gone"
         except OSError as error:
-            raise LeverError(f"the store of {node} cannot be mended: {error}") from error
+            raise InjectorError(f"the store of {node} cannot be mended: {error}") from error
         return f"put the bit of {node} right"
 
     async def damaged(self, node: str, fault_id: str) -> bool:

@@ -23,8 +23,8 @@ from lab.hosts.storage.crash_states import describe_cut
 from lab.hosts.storage.disks import Disk, DiskError, Disks, mount, sync_file_system, unmount
 from lab.hosts.storage.unsynced_tails import Damage, Written, damage, remember
 from lab.permissions import read_file
-from nemesis.levers.disk_levers import SYNCED, UNSYNCED
-from nemesis.world import Canaries, CrashState, LeverError, Tail
+from nemesis.injectors.disk_injectors import SYNCED, UNSYNCED
+from nemesis.world import Canaries, CrashState, InjectorError, Tail
 
 SHUT_DOWN: Final = 0x8004587D  # EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN have the same number
 WITHOUT_LOG: Final = 2  # the journal is not written out either
@@ -72,7 +72,7 @@ class PowerCuts:
         sync_file_system(self.place(node))
 
     async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
-        """Write both canary files; the synced one only if it is missing. Raises LeverError."""
+        """Write both canary files; the synced one only if it is missing. Raises InjectorError."""
         disk = self._disk(node)
         if self._supervisor.pid(node) not in self._supervisor.running_pids().values():
             return  # its power is already cut; the canaries that prove it must stay
@@ -86,16 +86,16 @@ class PowerCuts:
         except (DiskError, OSError) as error:
             if tail is not Tail.GONE:
                 await self.disarm(node)
-            raise LeverError(f"the power cut of {node} cannot be prepared: {error}") from error
+            raise InjectorError(f"the power cut of {node} cannot be prepared: {error}") from error
 
     async def hold_syncs(self, node: str) -> None:
-        """See ``nemesis.levers.disk_levers.SyncHoldingDisks``."""
+        """See ``nemesis.injectors.disk_injectors.SyncHoldingDisks``."""
         try:
             self._refuse_after_ignored_syncfs(node)
             await asyncio.to_thread(self._fuse_mount(node).go_wrong, NO_NEW_SYNC)
         except (DiskError, OSError) as error:
             await self.disarm(node)
-            raise LeverError(f"the fsyncs of {node} cannot be held: {error}") from error
+            raise InjectorError(f"the fsyncs of {node} cannot be held: {error}") from error
 
     async def disarm(self, node: str) -> None:
         """End `NO_SYNC`: leaving the context sends the disk the faults that it is meant to have."""
@@ -103,7 +103,7 @@ class PowerCuts:
             pass
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
-        """Cut the node's power, then mount its disk again. Raises LeverError."""
+        """Cut the node's power, then mount its disk again. Raises InjectorError."""
         disk = self._disk(node)
         layer = self._layer(node)
         copies = disk.image.with_suffix(".before")
@@ -127,7 +127,7 @@ class PowerCuts:
                 await asyncio.to_thread(layer.go_wrong, NO_SYNC)
             await self._supervisor.kill_between(node, fault_id, cut, restore)
         except (DiskError, OSError) as error:
-            raise LeverError(f"the power of {node} cannot be cut: {error}") from error
+            raise InjectorError(f"the power of {node} cannot be cut: {error}") from error
         finally:
             if layer is not None:
                 await self.disarm(node)  # even if the power cut failed
@@ -169,14 +169,14 @@ class PowerCuts:
     def _fuse_mount(self, node: str) -> FuseMount:
         layer = self._layer(node)
         if layer is None or isinstance(layer, BindMount):
-            raise LeverError(f"the disk of {node} cannot delay fsyncs, which this power cut needs")
+            raise InjectorError(f"the disk of {node} cannot delay fsyncs, which this power cut needs")
         return layer
 
     def _disk(self, node: str) -> Disk:
         try:
             return self._disks.disk(node)
         except KeyError:
-            raise LeverError(f"{node} has no disk of its own") from None
+            raise InjectorError(f"{node} has no disk of its own") from None
 
 
 def _write_synced(folder: Path) -> None:

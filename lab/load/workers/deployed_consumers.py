@@ -10,14 +10,14 @@ from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load
 from lab.plan.schedules.threads import Kind, Thread, Threads
 from lab.plan.workload_catalogue import DISJOINT
-from nemesis.levers.operator_levers import CHANGE_S, Duty, Member, Presence
-from nemesis.world import LeverError, NodeState
+from nemesis.injectors.operator_injectors import CHANGE_S, Duty, Member, Presence
+from nemesis.world import InjectorError, NodeState
 
 _POLL_S: Final = 0.05
 
 
 class WorkerConsumers:
-    """Implements `nemesis.levers.operator_levers.Consumers`."""
+    """Implements `nemesis.injectors.operator_injectors.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
         """Track the wanted state of each consumer thread, so that a plan can start, stop or refilter consumers."""
@@ -55,7 +55,7 @@ class WorkerConsumers:
     async def restart(self) -> None:
         """Have each running consumer leave its group and begin anew, and wait until it has left.
 
-        A host that is killed or paused obeys when it runs again. Raises LeverError.
+        A host that is killed or paused obeys when it runs again. Raises InjectorError.
         """
         async with self.lock:
             running = [member for member in self.members() if member.duty is Duty.CONSUMING]
@@ -65,7 +65,7 @@ class WorkerConsumers:
                     while any(map(self._is_leaving, running)):  # noqa: ASYNC110 - a worker's report has no event
                         await asyncio.sleep(_POLL_S)
             except TimeoutError:
-                raise LeverError(f"the consumers did not leave their groups within {CHANGE_S:g} s") from None
+                raise InjectorError(f"the consumers did not leave their groups within {CHANGE_S:g} s") from None
 
     def _is_leaving(self, member: Member) -> bool:
         return self.presence(member) is None and self._pool.state(member.host) is NodeState.RUNNING

@@ -6,7 +6,7 @@ from lab.load.workloads.client_process import Sentinel
 from lab.load.workloads.outcomes import Guarantee, Refusals
 from lab.load.workloads.recorded_calls import FinalReads, Unread
 from lab.plan.topology import Queue
-from nemesis.levers.operator_levers import Presence
+from nemesis.injectors.operator_injectors import Presence
 
 
 @dataclass(frozen=True, slots=True)

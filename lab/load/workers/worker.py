@@ -68,7 +68,7 @@ from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from nemesis.catalogue import parse
 from nemesis.effects import Effect
-from nemesis.levers.operator_levers import Presence
+from nemesis.injectors.operator_injectors import Presence
 
 PR_SET_PDEATHSIG: Final = 1
 PROGRESS_S: Final = 0.25

@@ -16,7 +16,7 @@ from lab.plan.fault_tables import FaultStep, Nemesis
 from lab.plan.plan import Plan
 from lab.plan.schedules.recorded_schedule import rounded_duration
 from nemesis.effects import Effect
-from nemesis.levers.custom_levers import DEFAULT_TIMEOUT_S
+from nemesis.injectors.custom_injectors import DEFAULT_TIMEOUT_S
 from nemesis.vocabulary import effects_of
 
 END_MARGIN_S: Final = 0.5

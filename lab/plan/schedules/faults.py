@@ -18,7 +18,7 @@ from lab.plan.schedules.randomness import random_stream
 from lab.plan.synonyms import nearest
 from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
 from nemesis.effects import Effect, Effects
-from nemesis.levers.custom_levers import Command
+from nemesis.injectors.custom_injectors import Command
 from nemesis.timing.prerequisites import USUAL_CAUSES, causes, may_disturb_nodes, prerequisite_of
 
 TIMER_MARGIN_S: Final = 10.0

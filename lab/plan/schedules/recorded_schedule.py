@@ -13,7 +13,7 @@ from lab.plan.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plan.schedules.admin_operations import is_operation
 from lab.plan.schedules.target_choice import AimedFault
 from nemesis.fault import Record
-from nemesis.levers.operator_levers import ALTER, DEPLOY
+from nemesis.injectors.operator_injectors import ALTER, DEPLOY
 from nemesis.targets import RESTARTED, THAT_NODE
 from nemesis.timing.file_moments import FILE, NEW, pattern_for
 

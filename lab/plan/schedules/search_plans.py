@@ -26,7 +26,7 @@ from lab.plan.topology import topology_of
 from lab.plan.workload_needs import MAX_BATCH_BYTES
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect, Need
-from nemesis.levers.disk_levers import DiskFailure
+from nemesis.injectors.disk_injectors import DiskFailure
 from nemesis.vocabulary import drawn_kinds, kinds_with
 
 FAMILY_COUNTS: Final = (1, 2, 2, 3)

@@ -39,7 +39,7 @@ from lab.stages.checking.values import (
     wrong_webhook,
 )
 from lab.systems.registry import product_of
-from nemesis.levers.custom_levers import Removal
+from nemesis.injectors.custom_injectors import Removal
 from nemesis.timing.prerequisites import USUAL_CAUSES, Prerequisite, may_disturb_nodes, prerequisite_of
 
 

@@ -19,7 +19,7 @@ from lab.systems.registry import product_of
 from nemesis.catalogue import CatalogueError, FaultSpec, kind_of, parse, without_pattern
 from nemesis.command_step import TARGET_HOST, TARGET_VARIABLES, variable_names
 from nemesis.effects import Effect, Need
-from nemesis.levers.custom_levers import Removal
+from nemesis.injectors.custom_injectors import Removal
 from nemesis.vocabulary import effects_of, is_declared, target_of
 from nemesis.world import Lag
 

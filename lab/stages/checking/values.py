@@ -23,7 +23,7 @@ from lab.plan.workload_catalogue import Workload, workload_names
 from lab.plan.workload_needs import WORKLOAD
 from lab.recording.rundir import LATEST
 from lab.systems.registry import known_losses_of, product_of
-from nemesis.flaws import LeverFlaw
+from nemesis.flaws import InjectorFlaw
 from nodes.flaws import Flaw
 lazy from checkers.check_catalogue import CHECKERS
 lazy from checkers.declarations.check_names import known_words
@@ -59,7 +59,7 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
     check_names = _checkers() if plan.judge.add or plan.judge.remove else ()
     for place, values, known in (
         (("flaws",), plan.flaws, tuple(flaw.value for flaw in Flaw)),
-        (("lever_flaws",), plan.lever_flaws, tuple(flaw.value for flaw in LeverFlaw)),
+        (("lever_flaws",), plan.lever_flaws, tuple(flaw.value for flaw in InjectorFlaw)),
         (("client_flaws",), plan.client_flaws, tuple(flaw.value for flaw in ClientFlaw)),
         (("judge", "remove"), plan.judge.remove, check_names),
         (("judge", "add"), plan.judge.add, (*check_names, *check_files(plan))),

@@ -21,7 +21,7 @@ from lab.stages.waits import Waits
 from lab.systems.interface.contract import ReplicaDump, View, Views
 from lab.systems.interface.dump_files import write_messages
 from nemesis.fault import Verified
-from nemesis.world import LeverError, NodeState, PortState
+from nemesis.world import InjectorError, NodeState, PortState
 
 ANSWER_POLL_S: Final = 0.1
 CRASH_LOOP_EXITS: Final = 3
@@ -93,7 +93,7 @@ class DrainTarget:
                 elif state is NodeState.DEAD and node not in cluster.roles.left:
                     done.append(await supervisor.start(node))
                     started.append(node)
-            except LeverError as error:
+            except InjectorError as error:
                 if supervisor.state(node) is not NodeState.RUNNING:  # else its own supervisor was faster
                     errors.append(str(error))
         return done, errors, started
@@ -204,7 +204,7 @@ class DrainTarget:
             """Stop or start a node. It is no failure if it has exited by itself, or its supervisor was faster."""
             try:
                 done.append(await action(node))
-            except LeverError as error:
+            except InjectorError as error:
                 if supervisor.state(node) is not goal:
                     failed.append(str(error))
 

@@ -29,8 +29,8 @@ from lab.plan.topology import has_effect
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.contract import Calls, StoredMessage, TopicIncompleteError, TopicUnreadError, Views
 from nemesis.effects import Effect
-from nemesis.levers.disk_levers import LOOK, SYNCED, UNSYNCED
-from nemesis.world import LeverError, NodeState
+from nemesis.injectors.disk_injectors import LOOK, SYNCED, UNSYNCED
+from nemesis.world import InjectorError, NodeState
 lazy from lab.hosts.containers.layers import resolved
 
 PIECE: Final = 4 << 20
@@ -399,7 +399,7 @@ async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str],
     await _kill(cluster, nodes)
     try:
         for node in nodes:
-            with contextlib.suppress(LeverError):  # it may need its store to start
+            with contextlib.suppress(InjectorError):  # it may need its store to start
                 await cluster.supervisor.start(node)
         return await _is_readable(cluster, probe)
     finally:
@@ -445,7 +445,7 @@ def _are_all_groups_ready(cluster: TestCluster, statuses_by_group: Mapping[str, 
 
 async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:
     for node in nodes:
-        with contextlib.suppress(LeverError):  # it has ended by itself
+        with contextlib.suppress(InjectorError):  # it has ended by itself
             await cluster.supervisor.kill(node, KILL_CAUSE)
 
 

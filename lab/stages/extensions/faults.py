@@ -12,8 +12,8 @@ from typing import Any, Final
 from lab.stages.extensions.loading import UserFile
 from lab.systems.system_files.load_clients.call_thread import CallThread
 from nemesis.command_step import TARGET_HOST
-from nemesis.levers.custom_levers import Command, CommandResult
-from nemesis.world import LeverError
+from nemesis.injectors.custom_injectors import Command, CommandResult
+from nemesis.world import InjectorError
 
 METHOD_TIMEOUT_S: Final = 60.0
 QUOTED_OUTPUT_CHARS: Final = 200
@@ -44,7 +44,7 @@ class Node:
 
 
 class FileFault:
-    """Implements `nemesis.levers.custom_levers.FaultCode`. The user's `inject` and `heal` run once and in this
+    """Implements `nemesis.injectors.custom_injectors.FaultCode`. The user's `inject` and `heal` run once and in this
     order, and go on if the caller is cancelled."""
 
     def __init__(self, file: UserFile, present_node: Callable[[], Node], enter_host: Callable[[], None]) -> None:
@@ -75,7 +75,7 @@ class FileFault:
         """Return the result of the user's `is_active`."""
         result = await self._call(self._probe.is_active)
         if not isinstance(result, bool):
-            raise LeverError(str(self._file.wrong_result(self._probe.is_active, result, "True or False")))
+            raise InjectorError(str(self._file.wrong_result(self._probe.is_active, result, "True or False")))
         return result
 
     async def heal(self) -> None:
@@ -86,12 +86,12 @@ class FileFault:
         await asyncio.shield(self._healing)
 
     async def _call(self, method: Any) -> object:
-        """Return the result of a user's method. Raises LeverError with the line of its exception."""
+        """Return the result of a user's method. Raises InjectorError with the line of its exception."""
         call = partial(method, self._present_node())
         thread = CallThread(self._enter_host)  # a new one, since an earlier call may still hang
         try:
             return await thread.call(call, METHOD_TIMEOUT_S)
         except Exception as error:
-            raise LeverError(str(self._file.failure(error, method))) from None
+            raise InjectorError(str(self._file.failure(error, method))) from None
         finally:
             thread.close()

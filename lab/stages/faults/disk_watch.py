@@ -10,8 +10,8 @@ from lab.plan.fault_tables import DISK_IN_USE
 from lab.plan.topology import disk_of, has_effect
 from lab.stages.tested_cluster.testcluster import TestCluster
 from nemesis.effects import Need
-from nemesis.levers.disk_levers import CountingDisks, DiskUse
-from nemesis.world import LeverError
+from nemesis.injectors.disk_injectors import CountingDisks, DiskUse
+from nemesis.world import InjectorError
 
 _NO_REQUESTS: Final = DiskUse()
 POLL_INTERVAL_S: Final = 0.25
@@ -55,7 +55,7 @@ class DiskWatch:
         """Ask each node to write a checkpoint to its disk, if the system can do that, and keep the description."""
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._nodes:
-                with contextlib.suppress(LeverError):  # the fault may have ended the node
+                with contextlib.suppress(InjectorError):  # the fault may have ended the node
                     self._checkpoint_description = await checkpoint(node)
 
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:

@@ -9,12 +9,12 @@ from lab.errors import PlanError
 from lab.stages.extensions.faults import FileFault, Node
 from lab.stages.extensions.loading import files_of
 from lab.stages.tested_cluster.testcluster import TestCluster
-from nemesis.levers.custom_levers import Command, CommandResult, Commands
-from nemesis.world import LeverError, NodeState
+from nemesis.injectors.custom_injectors import Command, CommandResult, Commands
+from nemesis.world import InjectorError, NodeState
 
 
 class ClusterUserFaults:
-    """Implements `nemesis.levers.custom_levers.UserFaults`. ``say`` prints a line of the run's progress."""
+    """Implements `nemesis.injectors.custom_injectors.UserFaults`. ``say`` prints a line of the run's progress."""
 
     def __init__(self, cluster: TestCluster, commands: Commands, say: Callable[[str], None]) -> None:
         self._cluster = cluster
@@ -26,14 +26,14 @@ class ClusterUserFaults:
         self._command_numbers = itertools.count(1)
 
     def code_for(self, file_name: str, node: str) -> FileFault:
-        """Return a new instance of a file's fault. Raises LeverError."""
+        """Return a new instance of a file's fault. Raises InjectorError."""
         if node in self._cluster.topology.clients:
-            raise LeverError(f"the target of {file_name} must be a server, and {node} is a host of clients")
+            raise InjectorError(f"the target of {file_name} must be a server, and {node} is a host of clients")
         enter_host = partial(self._cluster.hosts.enter, node)
         try:
             fault = FileFault(self._files[file_name], partial(self._present_node, node), enter_host)
         except PlanError as error:
-            raise LeverError(str(error)) from None
+            raise InjectorError(str(error)) from None
         self._title_by_fault[fault] = f"{file_name} on {node}"
         return fault
 
@@ -45,7 +45,7 @@ class ClusterUserFaults:
                 self._say(f"healing {title}")
                 try:
                     await fault.heal()
-                except LeverError as error:
+                except InjectorError as error:
                     self._say(f"{title} is NOT healed: {error}")
 
     def _present_node(self, name: str) -> Node:

@@ -14,7 +14,7 @@ import msgspec
 from checkers.history.lab_events import SHORTAGE
 from lab.errors import SetupError, storage_refusal
 from lab.load.workers.deployed_consumers import WorkerConsumers
-from lab.load.workers.levers import NodesAndWorkers, WorkerProducers
+from lab.load.workers.injectors import NodesAndWorkers, WorkerProducers
 from lab.load.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Prolong, Ready
 from lab.load.workers.pool import WorkerPool
 from lab.load.workers.worker import WorkerSpec
@@ -41,7 +41,7 @@ from lab.stages.waits import Waits
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record, Verified
-from nemesis.flaws import LeverFlaw, with_flawed_levers
+from nemesis.flaws import InjectorFlaw, with_flawed_injectors
 from nemesis.phrases import phrase_of
 from nemesis.world import World
 lazy from lab.stages.loading.store_aging import age_stores
@@ -247,8 +247,8 @@ class LoadPhase:
         plan = self.cluster.plan
         world = self._with_clients(self.cluster.world(now_ns=self.recording.journal.now))
         world.ledger.skips_missed = plan.nemesis.skip_missed  # whether to skip faults whose trigger never comes
-        planted_bugs = [LeverFlaw(flaw) for flaw in plan.lever_flaws]  # for tests of the lab itself
-        return with_flawed_levers(world, planted_bugs)
+        planted_bugs = [InjectorFlaw(flaw) for flaw in plan.lever_flaws]  # for tests of the lab itself
+        return with_flawed_injectors(world, planted_bugs)
 
     def _with_clients(self, world: World) -> World:
         """Return a copy of ``world``, the handles that faults act through, with handles for the clients added."""

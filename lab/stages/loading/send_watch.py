@@ -20,15 +20,15 @@ from lab.load.workloads.load_clock import LoadClock
 from lab.load.workloads.recorded_calls import CALL, KEEP
 from lab.plan.topology import Queue
 from lab.recording.event import Event
-from nemesis.levers.watching import SendsSeen
+from nemesis.injectors.watching import SendsSeen
 
 SEND_OPERATIONS: Final = ("send", "append")
 _decode_event: Final = msgspec.json.Decoder(Event).decode
 
 
 class JournalSends:
-    """Implements `nemesis.levers.watching.Sends` with the journals at these paths. In a workload without messages, all
-    operations but its ``reads`` count as sends."""
+    """Implements `nemesis.injectors.watching.Sends` with the journals at these paths. In a workload without messages,
+    all operations but its ``reads`` count as sends."""
 
     def __init__(self, journals: Sequence[Path], reads: Collection[str] = ()) -> None:
         """``journals`` are the clients' event files. ``reads`` names the operations that do not count as sends."""

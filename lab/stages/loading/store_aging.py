@@ -22,7 +22,7 @@ from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.stages.waits import Waits
 from lab.systems import product_of
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 POLL_S: Final = 0.25
 _GOAL_TEXTS: Final = {ROLLED_FILE: "rolled a file", CHECKPOINT: "written a checkpoint"}
@@ -118,7 +118,7 @@ class StoreAging:
         """Ask every replica to write a checkpoint now, if the system has a command for that."""
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._replicas:
-                with contextlib.suppress(LeverError):  # it may be writing one already; only its files count
+                with contextlib.suppress(InjectorError):  # it may be writing one already; only its files count
                     await checkpoint(node)
 
     async def _show_and_pause(self, lacking: str) -> bool:

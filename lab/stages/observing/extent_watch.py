@@ -63,8 +63,8 @@ class _CommandSleep(NamedTuple):
 
 
 class ExtentWatch:
-    """Implements `nemesis.levers.custom_levers.TopicWatch`. ``record`` writes an event of the lab, and ``now_ns`` is
-    the clock of the history."""
+    """Implements `nemesis.injectors.custom_injectors.TopicWatch`. ``record`` writes an event of the lab, and ``now_ns``
+    is the clock of the history."""
 
     def __init__(
         self, cluster: TestCluster, record: Callable[[str, object], object], now_ns: Callable[[], int]

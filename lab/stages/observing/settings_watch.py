@@ -14,8 +14,8 @@ from lab.systems import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
-from nemesis.levers.operator_levers import Change
-from nemesis.world import LeverError, NodeState
+from nemesis.injectors.operator_injectors import Change
+from nemesis.world import InjectorError, NodeState
 
 
 class SettingsWatch:
@@ -55,7 +55,7 @@ class SettingsWatch:
         try:
             settings = await ask(node)
             dropped = dropped_safeguards(self._cluster.restarts.newest_plan, settings)
-        except LeverError, LabError, ValueError:  # without evidence of a change, the plan's promise stands
+        except InjectorError, LabError, ValueError:  # without evidence of a change, the plan's promise stands
             return
         if dropped != self._weakened_settings.get(node, ()):
             self._weakened_settings[node] = dropped

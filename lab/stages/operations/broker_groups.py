@@ -8,7 +8,7 @@ from typing import Final
 from lab.plan.topology import Group
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import GroupCalls, View
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 POLL_INTERVAL_S: Final = 0.25
@@ -67,7 +67,7 @@ class GroupOperator:
     async def open(self, group: str) -> str:
         """Put a broker group into use by creating the load's topic on its leader; return a description of that.
 
-        Retries for as long as a node may take to start and become ready, and then raises LeverError.
+        Retries for as long as a node may take to start and become ready, and then raises InjectorError.
         """
         cluster = self._cluster
         load = self._cluster.plan.load
@@ -81,16 +81,16 @@ class GroupOperator:
                 self._roles.unused_groups.discard(group)
                 return f"created the topic {load.topic} on {group}"
             if cluster.clock.monotonic() >= deadline:
-                raise LeverError(f"{group} did not get the topic {load.topic}: {error_text}")
+                raise InjectorError(f"{group} did not get the topic {load.topic}: {error_text}")
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def close(self, group: str) -> str:
-        """Have the name servers route no more sends to a group, and return what was done. Raises LeverError for the
+        """Have the name servers route no more sends to a group, and return what was done. Raises InjectorError for the
         last group in use."""
         names = {one.name for one in self._cluster.topology.groups}
         others_in_use = names - {group, *self._roles.unused_groups}
         if not others_in_use:
-            raise LeverError(f"{group} is the last group in use")
+            raise InjectorError(f"{group} is the last group in use")
         self._roles.unused_groups.add(group)
         for namesrv in self._cluster.topology.namesrvs:
             await self._calls.refuse_writes(namesrv, group)
@@ -99,7 +99,7 @@ class GroupOperator:
     async def await_consumed(self, group: str) -> str:
         """Before a group is stopped, wait until it gets no more messages and all are consumed.
 
-        Return a text with their number. Raises LeverError on a timeout.
+        Return a text with their number. Raises InjectorError on a timeout.
         """
         plan = self._cluster.plan
         # Within this time, all producers refresh their routes.
@@ -107,7 +107,7 @@ class GroupOperator:
         timeout_s = 2 * quiet_s + plan.drain.consume_within.s  # once to refresh, and once to see that nothing comes
         traffic = await self._poll_traffic(group, quiet_s, timeout_s)
         if reason := traffic.why_still_needed():
-            raise LeverError(f"{group} was not stopped: {reason}")
+            raise InjectorError(f"{group} was not stopped: {reason}")
         consumed = ", and all are consumed" if plan.load.consumes else ""
         return f"it stays at {traffic.stored} messages{consumed}"
 
@@ -133,7 +133,7 @@ class GroupOperator:
         return leaders[0] if len(leaders) == 1 else None
 
     def _group_named(self, name: str) -> Group:
-        """Return the broker group with this name. Raises LeverError if there is none."""
+        """Return the broker group with this name. Raises InjectorError if there is none."""
         if name not in (group.name for group in self._cluster.topology.groups):
-            raise LeverError(f"{name} is no group of brokers")
+            raise InjectorError(f"{name} is no group of brokers")
         return self._cluster.topology.group(name)

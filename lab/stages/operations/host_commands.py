@@ -21,16 +21,17 @@ from lab.stages.operations.output_pipe import OutputPipe
 from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.program_variables import Invocation, StartedCluster, invocation
 from nemesis.command_step import TARGET_HOST
-from nemesis.levers.custom_levers import Command, CommandResult
+from nemesis.injectors.custom_injectors import Command, CommandResult
 from nemesis.vocabulary import target_of
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 OUTPUT_BYTES: Final = 8192
 """So much of the end of a command's output is recorded."""
 
 
 class HostCommands:
-    """Implements `nemesis.levers.custom_levers.Commands`. ``folder`` gets a script for each of the vendor's tools."""
+    """Implements `nemesis.injectors.custom_injectors.Commands`. ``folder`` gets a script for each of the vendor's
+    tools."""
 
     def __init__(self, cluster: StartedCluster, infrastructure: LocalInfrastructure, folder: Path) -> None:
         self._cluster = cluster
@@ -72,13 +73,13 @@ class HostCommands:
     async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
         """Run a command on its host until it ends or its time is over, and return its result with all secrets masked.
 
-        Raises LeverError if it cannot be started.
+        Raises InjectorError if it cannot be started.
         """
         try:
             call = invocation(self._cluster, command.argv, target_node)
             executable = self._executable(call.argv[0])
         except PlanError as error:
-            raise LeverError(str(error)) from None
+            raise InjectorError(str(error)) from None
         host = self._host_of_command(command, target_node)
         with OutputPipe(OUTPUT_BYTES) as output:
             spec = self._process_spec(call, executable, host, output.write_fd)
@@ -136,16 +137,16 @@ class HostCommands:
         except TimeoutError:
             return None
         finally:
-            with contextlib.suppress(LeverError):  # it has ended by itself
+            with contextlib.suppress(InjectorError):  # it has ended by itself
                 await supervisor.kill(spec.name, step_id)
 
     def _host_of_command(self, command: Command, target_node: str) -> str:
         """Return the host on which a command runs: the one that it names, its target's, or the first client host.
-        Raises LeverError."""
+        Raises InjectorError."""
         requested_host = command.host or self._cluster.topology.clients[0]
         host = target_node if command.host == TARGET_HOST else requested_host
         if host not in self._cluster.hosts.names():
-            raise LeverError(f"no host is called {host or command.host}")
+            raise InjectorError(f"no host is called {host or command.host}")
         return host
 
     def _executable(self, program: str) -> str:

@@ -10,7 +10,7 @@ from lab.stages.tested_cluster.lost_leaders import lost_leader
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import Membership, View
 from nemesis.fault import HalfDoneError, noting_steps
-from nemesis.world import Configuration, LeverError, NodeState
+from nemesis.world import Configuration, InjectorError, NodeState
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 START_S: Final = 20.0  # time limit until a node that joins answers
@@ -41,14 +41,14 @@ class _Request:
         self._verb = verb
         self._call = call
         self._is_done = is_done
-        self._last_error = LeverError("")
+        self._last_error = InjectorError("")
         self._failed_calls: list[_FailedCall] = []
 
     async def send_to(self, receiver: str) -> str | None:
         """Make the call once, and return what was done. If it fails, remember the error and return None."""
         try:
             return await self._call(receiver, self._node)
-        except LeverError as error:
+        except InjectorError as error:
             self._last_error = error
             self._failed_calls.append(_FailedCall(receiver, str(error)))
             return None
@@ -56,7 +56,7 @@ class _Request:
     async def attempt(self, leader: View | None) -> str | None:
         """Call the leader, unless an earlier call has taken effect. Return what was done; None after a failure."""
         if leader is None:
-            self._last_error = LeverError(f"{self.group.name} has no leader")
+            self._last_error = InjectorError(f"{self.group.name} has no leader")
             return None
         return self._late_confirmation(leader) or await self.send_to(leader.node)
 
@@ -64,7 +64,7 @@ class _Request:
         """Decide the outcome of an admin call after all its attempts have failed.
 
         Return a description if the ``leader``'s status shows the change anyway. Otherwise raise HalfDoneError, since
-        the call may have partly taken effect, or a plain LeverError if no node was ever called.
+        the call may have partly taken effect, or a plain InjectorError if no node was ever called.
         """
         confirmation = "" if leader is None else self._late_confirmation(leader)
         if confirmation:
@@ -132,7 +132,7 @@ class Members:
     async def join(self, node: str) -> str:
         """Start a node if necessary, have the leader add it as a voter, and tell the clients.
 
-        Return a description of the steps. Raises LeverError.
+        Return a description of the steps. Raises InjectorError.
         """
         cluster = self._cluster
         with noting_steps(node) as steps:  # an error then tells which steps were done
@@ -151,7 +151,7 @@ class Members:
         return "; ".join(steps)
 
     async def leave(self, node: str, *, stop: bool = True, by: str = "") -> str:
-        """Have the leader remove a node from its group, and return what was done. Raises LeverError.
+        """Have the leader remove a node from its group, and return what was done. Raises InjectorError.
 
         From now on, an acknowledgement promises only a majority of the remaining voters. With ``stop``, the node is
         terminated a moment later. ``by`` may name a node to ask before the leader.
@@ -196,14 +196,14 @@ class Members:
                 self._guarantees.weaken(group, majority(self._fewest_voters(group)))
 
     async def transfer(self, node: str) -> str:
-        """Ask the present leader to transfer the leadership to this node. Raises LeverError."""
+        """Ask the present leader to transfer the leadership to this node. Raises InjectorError."""
         return await self._send_to_leader(node, "hand over to", self._admin_api.hand_over, _is_leader)
 
     async def replace(self, lost: str, spare: str) -> Sequence[str]:
         """Remove a node whose disk is lost from its group, and add an empty node instead; return a description of each
         step.
 
-        May be called again after a failure. Raises LeverError.
+        May be called again after a failure. Raises InjectorError.
         """
         return [await self.leave(lost), await self.join(spare)]
 
@@ -225,7 +225,7 @@ class Members:
     def _group_of_broker(self, node: str) -> Group:
         group = self._cluster.topology.group_of(node)
         if group is None:
-            raise LeverError(f"{node} is not a broker")
+            raise InjectorError(f"{node} is not a broker")
         return group
 
     async def _send_to_leader(
@@ -234,7 +234,7 @@ class Members:
         """Send the admin ``call`` about ``node`` to its group's leader until it succeeds; return what was done.
 
         The node ``ask_first``, if any, is tried once before the leader. ``is_done`` recognizes a failed call that took
-        effect. Raises LeverError after ``timeout_s`` or `LEADER_S`, whichever is longer.
+        effect. Raises InjectorError after ``timeout_s`` or `LEADER_S`, whichever is longer.
         """
         request = _Request(self._group_of_broker(node), node, verb, call, is_done)
         if ask_first:
@@ -246,8 +246,8 @@ class Members:
     async def _retry_at_leader(self, request: _Request, deadline: float) -> str:
         """Repeat an admin request at the group's present leader until it succeeds, and return what was done.
 
-        Attempts end at the deadline, or when the group has lost its leader for good. LeverError is then raised, unless
-        the leader's status shows that a failed attempt took effect after all.
+        Attempts end at the deadline, or when the group has lost its leader for good. InjectorError is then raised,
+        unless the leader's status shows that a failed attempt took effect after all.
         """
         group = request.group
         while True:
@@ -271,13 +271,13 @@ class Members:
         return [views[group.name] for views in answers if views is not None]
 
     async def _await_answer(self, node: str) -> None:
-        """Wait until a node that was just started answers. Raises LeverError if it exits or takes too long."""
+        """Wait until a node that was just started answers. Raises InjectorError if it exits or takes too long."""
         declaration = self._cluster.system.declaration
         deadline = self._cluster.clock.monotonic() + max(START_S, declaration.start_s)
         while await self._roles.ask(node) is None:
             has_ended = self._cluster.supervisor.state(node) is NodeState.DEAD
             if has_ended or self._cluster.clock.monotonic() >= deadline:
-                raise LeverError(f"{node} was started but does not answer")
+                raise InjectorError(f"{node} was started but does not answer")
             await asyncio.sleep(PAUSE_S)
 
 

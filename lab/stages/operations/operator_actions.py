@@ -8,7 +8,7 @@ from lab.plan.plan import COPIED
 from lab.plan.topology import Group
 from lab.stages.tested_cluster.guarantees import SendGuarantees
 from lab.stages.tested_cluster.roles import Roles
-from nemesis.world import LeverError, RoleReport
+from nemesis.world import InjectorError, RoleReport
 lazy from lab.stages.operations.members import Members
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
@@ -35,9 +35,9 @@ class Operator:
         return await self._roles.reports()
 
     async def promote(self, node: str) -> str:
-        """Make a follower the leader of its group. Raises LeverError."""
+        """Make a follower the leader of its group. Raises InjectorError."""
         if self._promotion is None:
-            raise LeverError(f"no operator chooses the leaders of this cluster; ask for a transfer to {node}")
+            raise InjectorError(f"no operator chooses the leaders of this cluster; ask for a transfer to {node}")
         self._being_promoted.add(node)
         try:
             return await self._promotion.promote(self._cluster, node, self._guarantees.changed)
@@ -72,7 +72,7 @@ class Operator:
         self._spare_by_destroyed_node[node] = spare
         try:
             steps = await self._start_replacement(node, spare)
-        except LeverError as error:
+        except InjectorError as error:
             self.unreplaced[node] = f"{node} was not replaced: {error}"
             return (self.unreplaced[node],)
         self.unreplaced.pop(node, None)
@@ -114,7 +114,7 @@ class Operator:
 
     async def _start_replacement(self, node: str, spare: str) -> Sequence[str]:
         """Bring a spare into a node's group, by a membership change if the system has one, or else just by starting it.
-        Return a description of each step. Raises LeverError."""
+        Return a description of each step. Raises InjectorError."""
         if self._members is not None:
             return await self._members.replace(node, spare)
         system = self._cluster.system

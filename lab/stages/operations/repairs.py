@@ -12,7 +12,7 @@ from checkers.text.escaping import clipped
 from lab.infrastructure import REPAIR_EXIT_CODE, REPAIR_OUTPUT, NodeExit, NodeSpec
 from lab.permissions import read_file
 from lab.stages.operations.restarts import NodeRestarts
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 POLL_S: Final = 0.02
@@ -77,7 +77,7 @@ class NodeRepairs:
             (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)  # the result file of an earlier repair
             supervisor.declare(repair_spec)  # sets how the node is started
             await supervisor.start(node)
-        except LeverError, OSError:
+        except InjectorError, OSError:
             return False
         finally:
             self._restarts.awaiting_repair.discard(node)  # no longer pending, whether or not it has started

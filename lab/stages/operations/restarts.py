@@ -26,9 +26,9 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems import product_of
 from lab.systems.interface.contract import Changes, Features, System, Views
 from nemesis.effects import Need
-from nemesis.levers.operator_levers import Change, Reported
+from nemesis.injectors.operator_injectors import Change, Reported
 from nemesis.vocabulary import kinds_with
-from nemesis.world import LeverError, NodeState, PortState
+from nemesis.world import InjectorError, NodeState, PortState
 lazy from lab.stages.operations.members import Members
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
@@ -115,7 +115,7 @@ class NodeRestarts:
     def change(self, node: str, change: Change) -> None:
         """Give a stopped node another version or other settings for its next starts.
 
-        If that fails, the former configuration is restored, and LeverError is raised.
+        If that fails, the former configuration is restored, and InjectorError is raised.
         """
         plans = self._plan_history.setdefault(node, [self._cluster.plan])  # its configurations, the present one last
         previous_version = self.version(node)
@@ -124,25 +124,25 @@ class NodeRestarts:
             self._configure_next_start(node, plan)
         except LabError as error:
             self._configure_next_start(node, plans[-1])
-            raise LeverError(str(error)) from None
+            raise InjectorError(str(error)) from None
         plans.append(plan)
         self._former_versions.add(previous_version)  # `finalize` may rule out a rollback to it
         self._pending_changes[node] = _PendingChange(previous_version, change)  # until the node runs with it
 
     def undo(self, node: str) -> None:
-        """Take back the last change of a stopped node's version or settings. Raises LeverError."""
+        """Take back the last change of a stopped node's version or settings. Raises InjectorError."""
         failed_version = self.version(node)
         self._plan_history[node].pop()
         self._pending_changes.pop(node, None)
         try:
             self._configure_next_start(node, self._plan_history[node][-1])
         except LabError as error:
-            raise LeverError(f"{node} stays with {failed_version}: {error}") from None
+            raise InjectorError(f"{node} stays with {failed_version}: {error}") from None
 
     async def reported(self, node: str, change: Change) -> Reported:
         """Complete the change of a restarted node: ask it for its new version or settings, and return its report.
 
-        The change is then no longer pending, and the unused spares of its group get it, too. Raises LeverError.
+        The change is then no longer pending, and the unused spares of its group get it, too. Raises InjectorError.
         """
         node_report = await self._reconfiguration_api().reported(node, change)
         self._pending_changes.pop(node, None)
@@ -190,10 +190,10 @@ class NodeRestarts:
         return new_levels
 
     def _feature_levels_api(self) -> Features:
-        """Return the system's API for feature levels, such as Kafka's metadata.version. Raises LeverError without
+        """Return the system's API for feature levels, such as Kafka's metadata.version. Raises InjectorError without
         one."""
         if (features := self._cluster.system.abilities.features) is None:
-            raise LeverError("an upgrade of this system has no final step")
+            raise InjectorError("an upgrade of this system has no final step")
         return features
 
     def _configure_next_start(self, node: str, plan: Plan) -> None:
@@ -203,9 +203,9 @@ class NodeRestarts:
         self._cluster.supervisor.declare(self._cluster.system.prepare(node))
 
     def _reconfiguration_api(self) -> Changes:
-        """Return the system's API for changing a node's version or settings. Raises LeverError without one."""
+        """Return the system's API for changing a node's version or settings. Raises InjectorError without one."""
         if (changes := self._cluster.system.abilities.changes) is None:
-            raise LeverError("the nodes of this system cannot get another version or other settings")
+            raise InjectorError("the nodes of this system cannot get another version or other settings")
         return changes
 
     # --- health and handover
@@ -261,7 +261,7 @@ class NodeRestarts:
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
         """Move a node's leadership to another node, preferably one of the `successors`, and return what was done.
 
-        Return "" if no handover is needed or possible. Raises LeverError if no other node takes over in time.
+        Return "" if no handover is needed or possible. Raises InjectorError if no other node takes over in time.
         """
         cluster = self._cluster
         group = cluster.topology.group_of(node)
@@ -274,7 +274,7 @@ class NodeRestarts:
         successor = next((other for other in running if other in successors), running[0])
         description = await self._request_handover(node, successor)
         if not await self._await_takeover(node, running):
-            raise LeverError(f"{description}, and no other node took over within {HANDOVER_TIMEOUT_S:g} s")
+            raise InjectorError(f"{description}, and no other node took over within {HANDOVER_TIMEOUT_S:g} s")
         return description
 
     def _hands_over_on_request(self) -> bool:

@@ -9,8 +9,8 @@ from checkers.text.formatting import plural
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import TopicChanges, Views
 from nemesis.fault import MissedError
-from nemesis.levers.operator_levers import TopicChange, TopicRequest
-from nemesis.world import LeverError
+from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
+from nemesis.world import InjectorError
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
 SCRATCH_NAME_TEMPLATE: Final = "brokerlab-other-{number}"
@@ -20,8 +20,8 @@ _ABSENT: Final = 0
 
 
 class TopicOperator:
-    """Implements `nemesis.levers.operator_levers.TopicAdmin`. Every request has a new value or a new topic, so that it
-    changes something whatever became of earlier ones."""
+    """Implements `nemesis.injectors.operator_injectors.TopicAdmin`. Every request has a new value or a new topic, so
+    that it changes something whatever became of earlier ones."""
 
     def __init__(self, cluster: RunningCluster, roles: Roles, calls: TopicChanges) -> None:
         """``calls`` is the system's admin API for topics. The counters give each request a new value or a new name."""
@@ -74,10 +74,10 @@ class TopicOperator:
                 return await self._deletion_requests(change, TopicChange.CREATE_GROUP)
 
     async def send(self, request: TopicRequest) -> None:
-        """Send a request to the known leaders. After a LeverError they are looked up again, for the next attempt."""
+        """Send a request to the known leaders. After a InjectorError they are looked up again, for the next attempt."""
         try:
             await self._admin_api.send(request, self._leaders, self._brokers_in_use())
-        except LeverError:
+        except InjectorError:
             await self._refresh_leaders()
             raise
 

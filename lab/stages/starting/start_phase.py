@@ -9,7 +9,7 @@ from lab.show import Show
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.tested_cluster.testcluster import TestCluster
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 lazy from lab.stages.tested_cluster.masters import Masters
 
 
@@ -28,7 +28,7 @@ async def start_nodes(
     if further_topics := [topic for topic in cluster.plan.cluster.topics if topic != cluster.plan.load.topic]:
         try:
             await Masters(cluster).create_topics(further_topics)
-        except LeverError as error:
+        except InjectorError as error:
             raise SetupError(str(error)) from None
 
 

@@ -52,7 +52,7 @@ class ClusterStartup:
         """Start the nodes of these roles, each role as soon as those before it answer, and wait until all answer.
 
         A system with a start procedure of its own uses that instead. The functions ``meanwhile`` run while the first
-        nodes start. Raises NodeNotReadyError and LeverError.
+        nodes start. Raises NodeNotReadyError and InjectorError.
         """
         own_procedure = self._cluster.system.abilities.start
         if roles and own_procedure is not None:

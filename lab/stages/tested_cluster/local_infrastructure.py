@@ -22,7 +22,7 @@ from lab.recording.rundir import RunDir
 from lab.systems import product_of
 from nemesis import world
 from nemesis.effects import Need
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 lazy from lab.hosts.clocks.host_clocks import Clocks, new_folder
 lazy from lab.hosts.file_calls.gate import ENDED, FileGate
 lazy from lab.hosts.file_calls.system_calls import SYNCFS, SYSTEM_CALLS, WITHOUT_WRITES, SystemCall
@@ -156,13 +156,13 @@ class LocalInfrastructure:
     async def _open_network(self) -> None:
         """Set up the means to cut links and, if the plan needs that, to slow them down. Raises SetupError."""
         try:
-            self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))  # `lever`: how to cut
-        except LeverError as error:
+            self._network = LabNetwork(self.hosts, injector=LeverName(self._plan.cluster.lever))  # `lever`: how to cut
+        except InjectorError as error:
             raise MachineError(f"this machine cannot cut links: {error}") from None
         if needs_slow_links(self._plan):
             try:
                 await self._network.lines.open()  # `lines` delays and degrades links
-            except LeverError as error:
+            except InjectorError as error:
                 raise MachineError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
 
     async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, disk_kind: str) -> None:
@@ -194,18 +194,18 @@ class LocalInfrastructure:
             await self._open_syscall_watcher([SYNCFS])
 
     async def write_gate(self) -> WriteGate:
-        """Return what holds the writes of users' programs; the first call starts its process. Raises LeverError if this
-        machine does not allow that."""
+        """Return what holds the writes of users' programs; the first call starts its process. Raises InjectorError if
+        this machine does not allow that."""
         if self.processes.program_gate is None:
             if obstacle := await asyncio.to_thread(obstacle_to_holding):
-                raise LeverError(obstacle)
+                raise InjectorError(obstacle)
             gate = FileGate({}, ())
             await gate.open(self.processes.parent_thread)
             self.processes.program_gate = gate
         return self.processes.program_gate
 
     async def connected(self) -> None:
-        """Note the network's present state as the one without faults. Raises LeverError."""
+        """Note the network's present state as the one without faults. Raises InjectorError."""
         await self.network.open()
 
     async def settle(self) -> None:
@@ -244,7 +244,7 @@ class LocalInfrastructure:
     async def write_file_operations(self) -> None:
         """Write to the run's folder how often the nodes have made each kind of file operation, if these are watched."""
         if self.files is not None:
-            with contextlib.suppress(LeverError):
+            with contextlib.suppress(InjectorError):
                 self._file_operations.update(await self.files.take_counts())
                 write_file_operations(self._folder, self._file_operations, self.files.crashes)
 
@@ -297,7 +297,7 @@ class LocalInfrastructure:
         try:
             watcher = FileGate(roles, calls, crashed_at=plan.nemesis.crashed_at)
             await watcher.open(self.processes.parent_thread)
-        except (LeverError, OSError) as error:
+        except (InjectorError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
         self._syscall_watcher = self.processes.file_gate = watcher  # the supervisor starts nodes with it
         return watcher
@@ -321,7 +321,7 @@ class LocalInfrastructure:
             if self._with_limits:
                 self.limits = Limits(supervisor, self._manifest)
                 supervisor.place = self.limits.place  # puts each new process under its limits
-        except (LeverError, OSError) as error:
+        except (InjectorError, OSError) as error:
             raise SetupError(str(error)) from None
 
     def _prepare_clocks(self, supervisor: Supervisor) -> None:

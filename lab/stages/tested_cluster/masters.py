@@ -7,7 +7,7 @@ from typing import Final
 from lab.plan.topology import Group
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.contract import View, Views
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 TOPIC_CREATION_TIMEOUT_S: Final = 30.0
 RETRY_PAUSE_S: Final = 0.005
@@ -74,7 +74,7 @@ class Masters:
         return leaders, reasons
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
-        """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
+        """Create topics on every master, and wait until every name server knows them. Raises InjectorError."""
         deadline = self._cluster.clock.monotonic() + TOPIC_CREATION_TIMEOUT_S
         queues = queues or self._cluster.plan.load.queues
         for topic in topics:
@@ -82,7 +82,7 @@ class Masters:
             await self._await_routes(topic, deadline)
 
     async def _create_in_all_groups(self, topic: str, queues: int, deadline: float) -> None:
-        """Create a topic in each replica group, and retry after refusals. Raises LeverError at the deadline."""
+        """Create a topic in each replica group, and retry after refusals. Raises InjectorError at the deadline."""
         # Groups on the same brokers are partitions, and need only one request.
         group_by_brokers = {group.nodes: group for group in self._cluster.topology.groups}
         for group in group_by_brokers.values():
@@ -90,7 +90,7 @@ class Masters:
                 await self._pause_or_time_out(deadline, f"the topic {topic} was not accepted: {refusal}")
 
     async def _await_routes(self, topic: str, deadline: float) -> None:
-        """Wait until every name server, if any, lists a topic in all groups. Raises LeverError at the deadline."""
+        """Wait until every name server, if any, lists a topic in all groups. Raises InjectorError at the deadline."""
         routes = self._cluster.system.abilities.routes
         if not routes:
             return
@@ -119,7 +119,7 @@ class Masters:
         return status_by_group is not None and all(status.lacks_topic for status in status_by_group.values())
 
     async def _pause_or_time_out(self, deadline: float, complaint: str) -> None:
-        """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""
+        """Pause before the next attempt. Raises InjectorError with the ``complaint`` if the deadline has passed."""
         if self._cluster.clock.monotonic() >= deadline:
-            raise LeverError(f"{complaint} within {TOPIC_CREATION_TIMEOUT_S:g} s")
+            raise InjectorError(f"{complaint} within {TOPIC_CREATION_TIMEOUT_S:g} s")
         await asyncio.sleep(RETRY_PAUSE_S)

@@ -40,10 +40,10 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
-from nemesis.levers.custom_levers import UserFaults
-from nemesis.levers.impairment import UNIMPAIRED, Impairment, render_deviations
-from nemesis.levers.network_levers import DatabasePorts
-from nemesis.world import LeverError, NodeState, Pair, World
+from nemesis.injectors.custom_injectors import UserFaults
+from nemesis.injectors.impairment import UNIMPAIRED, Impairment, render_deviations
+from nemesis.injectors.network_injectors import DatabasePorts
+from nemesis.world import InjectorError, NodeState, Pair, World
 lazy from lab.stages.operations.members import Members
 
 ZONE_DELAY_CHECK_ATTEMPTS: Final = 5
@@ -154,7 +154,7 @@ class TestCluster:
         return node in self._active_faults.lost_nodes
 
     async def restart_consumers(self) -> None:
-        """Restart the running consumers, so that they forget the positions in their memory. Raises LeverError."""
+        """Restart the running consumers, so that they forget the positions in their memory. Raises InjectorError."""
         for restart in self.consumer_restarts:
             await restart()
 
@@ -273,7 +273,7 @@ class TestCluster:
             await startup.set_up()  # creates the topics
             await startup.start_nodes(roles_after_topics)
             await infrastructure.settle()  # syncs what the nodes have written so far
-        except (NodeNotReadyError, LeverError, OSError) as error:
+        except (NodeNotReadyError, InjectorError, OSError) as error:
             raise SetupError(self.with_logged_lines(str(error))) from None
         except SetupError as error:  # changed in place, to keep its class and attributes
             error.args = (self.with_logged_lines(str(error)),)
@@ -403,5 +403,5 @@ class TestCluster:
         while self._has_active_fault(node):  # noqa: ASYNC110 - the end of a fault has no event
             await asyncio.sleep(RESTART_S)
         if self.supervisor.state(node) is NodeState.DEAD and node not in self.roles.left:  # `left`: removed members
-            with contextlib.suppress(LeverError):  # the run's final phase has started it, or will report the failure
+            with contextlib.suppress(InjectorError):  # the run's final phase has started it, or will report the failure
                 await self.supervisor.start(node)

@@ -11,7 +11,7 @@ from lab.hosts.processes.log_causes import cause_text
 from lab.infrastructure import NodeExit, NodeProcesses, NodeSpec, RunsContainers
 from lab.permissions import read_file
 from lab.systems.compose.services import COMPLETED, HEALTHY, HealthCheck, Service
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 RESTART_S: Final = 0.2
 """The pause before the first restart. As in an engine it doubles, unless the container has run for `STEADY_S`."""
@@ -109,7 +109,7 @@ class StartOrder:
                 self.completed.add(name)
             else:
                 self.failures[name] = exit_text(ended)
-        except LeverError as error:
+        except InjectorError as error:
             self.failures[name] = f"could not be started: {error}"
         finally:
             self._announce()
@@ -151,7 +151,7 @@ class StartOrder:
         deadline = time.monotonic() + check.first_s + max(_unhealthy_after_s(check), HEALTHY_WITHIN_S)
         while name not in self._healthy and name not in self._unhealthy:
             await asyncio.sleep(min(check.interval_s, CHECK_EVERY_S))
-            with contextlib.suppress(LeverError):  # it has ended, and may be started again
+            with contextlib.suppress(InjectorError):  # it has ended, and may be started again
                 if self._may_check(name, check) and not await self._check_fails(name, check):
                     self._healthy.add(name)
             if name not in self._healthy and time.monotonic() > deadline:

@@ -26,7 +26,7 @@ from lab.plan.topology import Group, Queue
 from lab.systems.interface.extents import Extent as Extent
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
-from nemesis.levers.operator_levers import Change, Reported, TopicRequest
+from nemesis.injectors.operator_injectors import Change, Reported, TopicRequest
 from nemesis.world import Elections, ProofTimeouts
 
 if TYPE_CHECKING:
@@ -146,7 +146,7 @@ class RunningCluster(Protocol):
         ...
 
     async def restart_consumers(self) -> None:
-        """Restart the running consumers, so that they forget the positions in their memory. Raises LeverError."""
+        """Restart the running consumers, so that they forget the positions in their memory. Raises InjectorError."""
 
 
 class Startup(Protocol):
@@ -202,7 +202,7 @@ class Promotion(Protocol):
     """The ability to have an operator choose the leader. ``changed`` must be called before a guarantee changes."""
 
     async def promote(self, cluster: RunningCluster, node: str, changed: Callable[[], None]) -> str:
-        """Make a follower the leader of its group; return what was done. Raises LeverError."""
+        """Make a follower the leader of its group; return what was done. Raises InjectorError."""
         ...
 
     async def demote_replaced(self, cluster: RunningCluster, leaders: Collection[str]) -> list[str]:
@@ -215,7 +215,7 @@ class Promotion(Protocol):
 
 
 class Membership(Protocol):
-    """The ability to change a group by calls to its leader. All methods raise LeverError with the node's reason."""
+    """The ability to change a group by calls to its leader. All methods raise InjectorError with the node's reason."""
 
     async def add_member(self, leader: str, node: str) -> str:
         """Make a running node a voter; return when the change is committed."""
@@ -242,7 +242,7 @@ class Changes(Protocol):
         ...
 
     async def reported(self, node: str, change: Change) -> Reported:
-        """Ask a running node about what a change has set. Raises LeverError if it does not answer."""
+        """Ask a running node about what a change has set. Raises InjectorError if it does not answer."""
         ...
 
     def why_unsupported(self, version: str, next_version: str) -> str:
@@ -251,7 +251,7 @@ class Changes(Protocol):
 
 
 class Features(Protocol):
-    """The ability to finalize an upgrade, which rules out a rollback. Both methods raise LeverError."""
+    """The ability to finalize an upgrade, which rules out a rollback. Both methods raise InjectorError."""
 
     @property
     def final_step(self) -> str:
@@ -268,7 +268,7 @@ class Features(Protocol):
 
 
 class TopicChanges(Protocol):
-    """The ability to make changes of topics that remove no message. Both methods raise LeverError."""
+    """The ability to make changes of topics that remove no message. Both methods raise InjectorError."""
 
     @property
     def limit(self) -> tuple[str, int]:
@@ -303,7 +303,7 @@ class GroupCalls(Protocol):
         ...
 
     async def refuse_writes(self, namesrv: str, group: str) -> None:
-        """Have a name server list the group as read-only. Raises LeverError."""
+        """Have a name server list the group as read-only. Raises InjectorError."""
         ...
 
     async def counts(self, leader: View) -> tuple[int, int]:
@@ -402,7 +402,7 @@ class Sending(Protocol):
 
 class Emptying(Protocol):
     """The ability to empty a running cluster for the next test. ``leaders`` has the leaders of all groups, or in a
-    system without leaders one of their brokers. Both methods raise LeverError."""
+    system without leaders one of their brokers. Both methods raise InjectorError."""
 
     async def remember(self, leaders: Sequence[str]) -> None:
         """Note which topics and consumer groups the newly started cluster has of itself."""
@@ -424,9 +424,9 @@ class Abilities:
     features: Features | None = None
     topic_changes: TopicChanges | None = None
     step_down: Callable[[str], Awaitable[str]] | None = None
-    """Has a leader give up all that it leads to any other node, before its restart. Raises LeverError."""
+    """Has a leader give up all that it leads to any other node, before its restart. Raises InjectorError."""
     answering_at_once: Callable[[str], AbstractAsyncContextManager[None]] | None = None
-    """Within this context a leader gives its weak answers without first waiting for followers. Raises LeverError."""
+    """Within this context a leader gives its weak answers without first waiting for followers. Raises InjectorError."""
     routes: Routes | None = None
     group_calls: GroupCalls | None = None
     consumer_groups: Sequence[ConsumerGroups] = ()  # one for each group of the load
@@ -456,7 +456,7 @@ class Abilities:
     odd_settings: Callable[[str], Awaitable[list[str]]] | None = None
     """Returns a sentence for each setting that a running node reports differently than the lab has resolved it."""
     changed_settings: Callable[[str], Awaitable[dict[str, str]]] | None = None
-    """Returns those settings of a broker with their reported values. Raises LeverError if it does not answer."""
+    """Returns those settings of a broker with their reported values. Raises InjectorError if it does not answer."""
     release_within_s: float = 0.0
     """How long after the load a healthy leader may still hold messages back."""
     held_back: Callable[[View], Awaitable[list[str]]] | None = None
@@ -476,7 +476,7 @@ class Abilities:
     holdings: Callable[[str, str], Awaitable[Holdings | None]] | None = None  # takes a node and a topic
     """Asks one broker what it has; returns None if it does not tell."""
     checkpoint: Callable[[str], Awaitable[str]] | None = None
-    """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises LeverError."""
+    """Has a broker begin a periodic write early; returns its name, or nothing if it has none. Raises InjectorError."""
     extents: Callable[[], Awaitable[Mapping[Queue, Extent]]] | None = None
     """Returns what each queue of the load holds now, without disturbing its consumers. Raises TopicUnreadError."""
     note_member: Callable[[str, bool], None] | None = None

@@ -31,7 +31,7 @@ from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.levers.operator_levers import TopicChange
+from nemesis.injectors.operator_injectors import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
 FREQUENT_ROLLS = {"log.roll.ms": "3000"}  # small messages fill no segment, nor do the groups' offsets

@@ -39,7 +39,7 @@ from lab.systems.system_files.api import (
     Words,
 )
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.levers.operator_levers import TopicChange
+from nemesis.injectors.operator_injectors import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 

@@ -44,7 +44,7 @@ from lab.systems.rabbitmq.topic_changes import LIMIT, limit_expression, offered_
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.levers.operator_levers import TopicChange
+from nemesis.injectors.operator_injectors import TopicChange
 
 EVALUATE_S = 5.0
 RETURN_LOOKS = 50  # how often replica() asks whether an earlier reader has given its messages back

@@ -123,7 +123,7 @@ class RoleCalls(Protocol):
         ...
 
     async def change_role(self, node: str, part: Assigned) -> str:
-        """Change the role of a running broker by one admin call. Raises LeverError."""
+        """Change the role of a running broker by one admin call. Raises InjectorError."""
         ...
 
 
@@ -220,7 +220,7 @@ class SwitchCalls(Protocol):
     """A system that can switch a group's master to a slave without losing messages."""
 
     async def switch_master(self, node: str, part: Assigned) -> str:
-        """Make the node its group's master by the procedure that loses no messages. Raises LeverError."""
+        """Make the node its group's master by the procedure that loses no messages. Raises InjectorError."""
         ...
 
 

@@ -31,7 +31,7 @@ from lab.systems.rocketmq.setting_values import (
     settings_of,
     values_of,
 )
-from nemesis.world import LeverError, ProofTimeouts
+from nemesis.world import InjectorError, ProofTimeouts
 from nodes.client.node_admin import NodeAdmin, read_settings
 from nodes.client.outcomes import LocalCode, refusal
 from nodes.client.results import CommandFailed, Outcome
@@ -205,14 +205,14 @@ class RocketMQNodes(ABC):
     @abstractmethod
     async def reported_version(self, node: str) -> tuple[str, list[str]]:
         """Return the version that a running node reports, and a sentence if that is not the one of its plan. Raises
-        LeverError if it does not answer."""
+        InjectorError if it does not answer."""
 
     async def reported_settings(self, node: str) -> Mapping[str, str]:
-        """Return the settings that a running node reports. Raises LeverError if it does not answer."""
+        """Return the settings that a running node reports. Raises InjectorError if it does not answer."""
         is_namesrv = node in self._topology.namesrvs
         question = request(RequestCode.GET_NAMESRV_CONFIG if is_namesrv else RequestCode.GET_BROKER_CONFIG)
         if (answer := await self._call(node, question, READ_TIMEOUT_S)) is None or answer.code != ResponseCode.SUCCESS:
-            raise LeverError(f"{node} does not report its settings")
+            raise InjectorError(f"{node} does not report its settings")
         return read_settings(answer)
 
     @abstractmethod
@@ -229,18 +229,18 @@ class RocketMQNodes(ABC):
 
     @abstractmethod
     async def change_role(self, node: str, part: Assigned) -> str:
-        """Change the role of a running broker. Raises LeverError."""
+        """Change the role of a running broker. Raises InjectorError."""
 
     async def create_topic(self, node: str, topic: str, queues: int) -> str:
         """Create a topic on one master; return why that failed, or an empty string."""
         try:
             await self.update_topic(node, topic, queues)
-        except LeverError as error:
+        except InjectorError as error:
             return str(error)
         return ""
 
     async def update_topic(self, node: str, topic: str, queues: int) -> None:
-        """Send UPDATE_AND_CREATE_TOPIC to one master. Raises LeverError."""
+        """Send UPDATE_AND_CREATE_TOPIC to one master. Raises InjectorError."""
         message_type = self._plan.cluster.topic_types.get(topic)
         attributes = f"+message.type={message_type}" if message_type else ""
         try:
@@ -248,32 +248,32 @@ class RocketMQNodes(ABC):
                 node, topic, read_queues=queues, write_queues=queues, attributes=attributes
             )
         except CommandFailed as error:
-            raise LeverError(f"{node}: {error.reason}") from None
+            raise InjectorError(f"{node}: {error.reason}") from None
 
     async def delete_topic(self, node: str, topic: str) -> None:
-        """Delete a topic from one master or name server. Raises LeverError."""
+        """Delete a topic from one master or name server. Raises InjectorError."""
         is_namesrv = node in self._topology.namesrvs
         code = RequestCode.DELETE_TOPIC_IN_NAMESRV if is_namesrv else RequestCode.DELETE_TOPIC_IN_BROKER
         answer = await self._call(node, request(code, {"topic": topic}), READ_TIMEOUT_S)
         if answer is None or answer.code != ResponseCode.SUCCESS:
-            raise LeverError(f"{node}: {'no answer' if answer is None else answer.remark}")
+            raise InjectorError(f"{node}: {'no answer' if answer is None else answer.remark}")
 
     async def queue_count(self, node: str, topic: str) -> int:
-        """Return how many queues of a topic a broker offers to both producers and consumers. Raises LeverError."""
+        """Return how many queues of a topic a broker offers to both producers and consumers. Raises InjectorError."""
         try:
             answer = await self._admin(READ_TIMEOUT_S).ask(node, RequestCode.GET_ALL_TOPIC_CONFIG)
         except CommandFailed as error:
-            raise LeverError(f"{node}: {error.reason}") from None
+            raise InjectorError(f"{node}: {error.reason}") from None
         if (config := answer["topicConfigTable"].get(topic)) is None:
             return 0
         return min(int(config["readQueueNums"]), int(config["writeQueueNums"]))
 
     async def change_settings(self, node: str, settings: dict[str, str]) -> None:
-        """Send UPDATE_BROKER_CONFIG to one broker, which also rewrites its file. Raises LeverError."""
+        """Send UPDATE_BROKER_CONFIG to one broker, which also rewrites its file. Raises InjectorError."""
         try:
             await self._admin(READ_TIMEOUT_S).update_broker_config(node, settings)
         except CommandFailed as error:
-            raise LeverError(f"{node}: {error.reason}") from None
+            raise InjectorError(f"{node}: {error.reason}") from None
 
     @contextlib.asynccontextmanager
     async def answering_at_once(self, node: str) -> AsyncIterator[None]:
@@ -327,18 +327,18 @@ class RocketMQNodes(ABC):
         return ""
 
     async def delete_group(self, node: str, group: str) -> None:
-        """Delete a consumer group with its offsets on one master. Raises LeverError."""
+        """Delete a consumer group with its offsets on one master. Raises InjectorError."""
         try:
             await self._admin(READ_TIMEOUT_S).delete_group(node, group, clean_offset=True)
         except CommandFailed as error:
-            raise LeverError(f"{node}: {error.reason}") from None
+            raise InjectorError(f"{node}: {error.reason}") from None
 
     async def has_group(self, node: str, group: str) -> bool:
-        """Return whether a broker has a consumer group. Raises LeverError."""
+        """Return whether a broker has a consumer group. Raises InjectorError."""
         try:
             return group in await self._admin(READ_TIMEOUT_S).consumer_groups(node)
         except CommandFailed as error:
-            raise LeverError(f"{node}: {error.reason}") from None
+            raise InjectorError(f"{node}: {error.reason}") from None
 
     @abstractmethod
     async def held_back(self, master: NodeStatus) -> list[str]:
@@ -378,24 +378,24 @@ class RocketMQNodes(ABC):
         )
 
     async def wipe_write_permission(self, namesrv: str, group: str) -> None:
-        """Do what `mqadmin wipeWritePerm` does at one name server. Raises LeverError."""
+        """Do what `mqadmin wipeWritePerm` does at one name server. Raises InjectorError."""
         answer = await self._call(namesrv, request(RequestCode.WIPE_WRITE_PERM_OF_BROKER, {"brokerName": group}))
         if answer is None or answer.code != ResponseCode.SUCCESS:
-            raise LeverError(f"{namesrv} did not take the write permission from {group}")
+            raise InjectorError(f"{namesrv} did not take the write permission from {group}")
 
     # --- groups that elect their leader
 
     @abstractmethod
     async def add_member(self, leader: str, node: str) -> str:
-        """Make a running node a voter of the leader's group. Raises LeverError."""
+        """Make a running node a voter of the leader's group. Raises InjectorError."""
 
     @abstractmethod
     async def remove_member(self, leader: str, node: str) -> str:
-        """Remove a member from the leader's group. Raises LeverError."""
+        """Remove a member from the leader's group. Raises InjectorError."""
 
     @abstractmethod
     async def hand_over(self, leader: str, node: str) -> str:
-        """Transfer the leadership to another member. Raises LeverError."""
+        """Transfer the leadership to another member. Raises InjectorError."""
 
     @abstractmethod
     def elections(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
@@ -446,7 +446,7 @@ class RocketMQNodes(ABC):
             return []
         try:
             reported = await self.reported_settings(node)
-        except LeverError as error:
+        except InjectorError as error:
             return [str(error)]
         path = self._folder.node(node) / "effective.properties"
         path.write_text(write_properties(dict(sorted(reported.items()))), encoding="utf-8")

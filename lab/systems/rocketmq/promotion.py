@@ -15,7 +15,7 @@ from lab.plan.topology import Group, Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
 from lab.systems.rocketmq.setting_values import values_of
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 lazy from lab.systems.rocketmq.apache.lower_offsets import UnsupportedStoreError, lower_offsets
 lazy from lab.systems.rocketmq.store_copies import copy_store
 
@@ -37,13 +37,13 @@ class SlavePromotion:
         self._replaced: set[str] = set()  # former masters that were not promoted since
 
     async def promote(self, cluster: RunningCluster, node: str, changed: Callable[[], None]) -> str:
-        """Make a slave its group's master in the way that the plan says. Raises LeverError."""
+        """Make a slave its group's master in the way that the plan says. Raises InjectorError."""
         plan = self._plan
         system = self._nodes
         supervisor = cluster.supervisor
         group = self._topology.group_of(node)
         if group is None:
-            raise LeverError(f"{node} is not a broker")
+            raise InjectorError(f"{node} is not a broker")
         before = system.assigned(node)
         master_role = values_of(plan)["brokerRole"]
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
@@ -53,12 +53,12 @@ class SlavePromotion:
         former_masters = [other for other in others if system.assigned(other).master]
         if plan.cluster.promote_by == SWITCH:
             if not isinstance(system, SwitchCalls):
-                raise LeverError("these nodes switch no masters; set cluster.promote_by = restart")
+                raise InjectorError("these nodes switch no masters; set cluster.promote_by = restart")
             switched = await system.switch_master(node, new_role)
         elif plan.cluster.promote_by == RESTART and node in self._replaced and isinstance(system, SwitchCalls):
             # A built-in master that has stepped down by itself takes a master's file for its old one, and stays a
             # slave, until a call has given it a role. If this call fails, the proof of the promotion decides.
-            with suppress(LeverError):
+            with suppress(InjectorError):
                 await system.change_role(node, before)
         self._replaced = self._replaced.union(former_masters) - {node}
         for other in former_masters:
@@ -89,7 +89,7 @@ class SlavePromotion:
                 try:
                     done.append(await self._demote(cluster, node))
                     cluster.record_action(Action.DEMOTED, node)
-                except LeverError as error:
+                except InjectorError as error:
                     done.append(str(error))
         return done
 
@@ -100,7 +100,7 @@ class SlavePromotion:
     async def _promote_by_restart(
         self, cluster: RunningCluster, group: Group, node: str, former_masters: Collection[str]
     ) -> list[str]:
-        """Restart a slave with the role that its configuration already has, and return the steps. Raises LeverError.
+        """Restart a slave with the role that its configuration already has, and return the steps. Raises InjectorError.
 
         If the plan copies its store, all other brokers of the group get it. Those that run are stopped first, so that
         no consumer reads their messages or offsets any more.
@@ -116,7 +116,7 @@ class SlavePromotion:
         return [*done, *[await self._start(cluster, other) for other in (node, *running)]]
 
     async def _demote(self, cluster: RunningCluster, node: str) -> str:
-        """Make a running master the slave that it is by its configuration. Raises LeverError."""
+        """Make a running master the slave that it is by its configuration. Raises InjectorError."""
         # Only a start makes Apache's brokers follow.
         if self._plan.cluster.promote_by not in (RESTART, RECONFIGURE) and self._returns != EMPTY:
             return await self._nodes.change_role(node, self._nodes.assigned(node))
@@ -132,7 +132,7 @@ class SlavePromotion:
 
 
 async def _empty_store(cluster: RunningCluster, node: str) -> str:
-    """Delete the store of a dead former master, and return what was done. Raises LeverError."""
+    """Delete the store of a dead former master, and return what was done. Raises InjectorError."""
     deleted = await cluster.supervisor.delete_store(node)
     cluster.record_action(Action.EMPTIED_STORE, node)
     return deleted
@@ -153,7 +153,7 @@ class FailoverSteps:
         self._store_of = store_of
 
     async def prepare(self, slave: str, others: Mapping[str, int]) -> list[str]:
-        """Prepare a stopped slave for its promotion, and return what was done. Raises LeverError.
+        """Prepare a stopped slave for its promotion, and return what was done. Raises InjectorError.
 
         ``others`` are the stopped brokers that get a copy of its store, each with its last incarnation.
         """
@@ -173,7 +173,7 @@ class FailoverSteps:
             for other, incarnation in others.items():
                 done += await self._copy_store(slave, other, incarnation)
         except (OSError, UnsupportedStoreError) as error:
-            raise LeverError(f"the store of {slave} could not be changed or copied: {error}") from None
+            raise InjectorError(f"the store of {slave} could not be changed or copied: {error}") from None
         if lowers_offsets:
             await self._cluster.restart_consumers()
             done.append("restarted the consumers")
@@ -183,7 +183,7 @@ class FailoverSteps:
         """Give the slave's store to another broker or, if that is lost, to the spare that will replace it."""
         supervisor = self._cluster.supervisor
         if supervisor.incarnation(other) != incarnation:
-            raise LeverError(f"{other} returned before it got the store of {slave}; keep it down for longer")
+            raise InjectorError(f"{other} returned before it got the store of {slave}; keep it down for longer")
         receiver = other
         if self._cluster.is_lost(other):
             receiver = next((node for node in self._group.spares if supervisor.state(node) is NodeState.ABSENT), "")

@@ -16,8 +16,8 @@ from lab.systems.interface.contract import StoredMessage, TopicUnknownError, Top
 from lab.systems.interface.extents import Extent
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
 from lab.systems.rocketmq.plan_checks.faults import RETENTION
-from nemesis.levers.operator_levers import TopicChange, TopicRequest
-from nemesis.world import ABSENT, READ_ONLY, WRITABLE, LeverError
+from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
+from nemesis.world import ABSENT, READ_ONLY, WRITABLE, InjectorError
 from nodes.client.admin import AdminClient
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
@@ -91,7 +91,7 @@ class Topics:
 
     async def remember(self, leaders: Sequence[str]) -> None:
         """See `Emptying`."""
-        async with self._client(LeverError) as client:
+        async with self._client(InjectorError) as client:
             admin = AdminClient(client)
             addresses = map(self._nodes.address, leaders)
             self._first_topics = frozenset(await admin.topics())
@@ -99,7 +99,7 @@ class Topics:
 
     async def delete_topics(self, leaders: Sequence[str], created: Collection[str]) -> None:
         """See `Emptying`."""
-        async with self._client(LeverError) as client:
+        async with self._client(InjectorError) as client:
             admin = AdminClient(client)
             for topic in await admin.topics():
                 if topic in created or topic not in self._first_topics:
@@ -164,7 +164,7 @@ class RocketMQTopicChanges:
     async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
         """Send a change of a topic to the nodes that must get it: a limit to all brokers, anything else to the masters.
 
-        A deletion goes to the name servers, too. Raises LeverError.
+        A deletion goes to the name servers, too. Raises InjectorError.
         """
         nodes = self._nodes
         topic = request.topic
@@ -182,7 +182,7 @@ class RocketMQTopicChanges:
 
     async def _create_group(self, node: str, group: str) -> None:
         if failure := await self._nodes.create_group(node, group):
-            raise LeverError(failure)
+            raise InjectorError(failure)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
         """Return a broker's current value of what the request changes: the retention in hours, the number of queues, or
@@ -194,7 +194,7 @@ class RocketMQTopicChanges:
             hours = (await self._nodes.reported_settings(node)).get(RETENTION, "")
             return int(hours) if hours.isdecimal() else 0
         if (status := await self._nodes.status(node)) is None:
-            raise LeverError(f"{node} does not answer")
+            raise InjectorError(f"{node} does not answer")
         if not status.master:
             return None
         if request.change.is_of_group:

@@ -68,7 +68,7 @@ from lab.systems.system_files.status_probe import StatusProbe
 from lab.systems.system_files.system_file import CallFailedError, system_file_of
 from lab.systems.system_files.topic_changes import FileTopicChanges
 from lab.systems.system_files.whole_numbers import with_plain_numbers
-from nemesis.world import LeverError, PortState, ProofTimeouts
+from nemesis.world import InjectorError, PortState, ProofTimeouts
 
 READ_TRIES: Final = 5
 STATUS_S: Final = 3.0
@@ -378,7 +378,7 @@ class SystemOfFile:
         try:
             return str(await self._call(node, "begin_checkpoint", STATUS_S) or "")
         except CallFailedError as failure:
-            raise LeverError(str(failure)) from None
+            raise InjectorError(str(failure)) from None
 
     async def _read_topic(self, topic: str) -> list[StoredMessage]:
         """Read with the client's stored(), or else each partition between its ends. Any broker may be down, so each is
@@ -554,7 +554,7 @@ class SystemOfFile:
         try:
             await self._call(name, method, ADMIN_S, *others, self._plan.load.topic)
         except CallFailedError as failure:
-            raise LeverError(str(failure)) from None
+            raise InjectorError(str(failure)) from None
 
     async def _call(self, node: str, method: str, timeout_s: float, *arguments: object) -> Any:
         return await self._calls.call(node, self.store_of(node), method, timeout_s, *arguments)

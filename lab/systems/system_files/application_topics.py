@@ -13,7 +13,7 @@ from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.system_files.api import Node, NotStored
 from lab.systems.system_files.load_clients.connection import Connection
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 
 DELETE_S: Final = 60.0
 TOPICS_S: Final = 5.0
@@ -111,4 +111,4 @@ class FileEmptying:
         try:
             await self._call(leaders[0], "delete_topics", DELETE_S)
         except CallFailedError as failure:
-            raise LeverError(str(failure)) from None
+            raise InjectorError(str(failure)) from None

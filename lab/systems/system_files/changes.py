@@ -14,8 +14,8 @@ from lab.plan.settings.sentences import difference_sentence
 from lab.plan.topology import Topology
 from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.levers.operator_levers import Change, Reported
-from nemesis.world import LeverError
+from nemesis.injectors.operator_injectors import Change, Reported
+from nemesis.world import InjectorError
 
 ASK_S: Final = 20.0
 
@@ -57,7 +57,7 @@ class FileChanges:
                 version = str(await self._call(node, "version", ASK_S))
             except CallFailedError as failure:
                 if is_broker:
-                    raise LeverError(str(failure)) from None
+                    raise InjectorError(str(failure)) from None
                 untold.append("version")
             else:
                 if not names_version(version, self.version_of(node)):
@@ -86,7 +86,7 @@ class FileChanges:
             return []
         try:
             reported = await self._mapping(node, "read_settings", plan.load.topic)
-        except LeverError as failure:
+        except InjectorError as failure:
             return [f"{node} did not report its settings: {failure}"]
         found = self._differences(node, reported)
         if unknown := [one.key for one in found if one.reported is None and settings.is_given(one.key)]:
@@ -151,14 +151,14 @@ class FileChanges:
 
     async def _mapping(self, node: str, method: str, *arguments: object) -> Mapping[str, object]:
         if not isinstance(table := await self._ask(node, method, *arguments), Mapping):
-            raise LeverError(str(self._file.wrong_result(getattr(self._file.system, method), table, "a dict")))
+            raise InjectorError(str(self._file.wrong_result(getattr(self._file.system, method), table, "a dict")))
         return table
 
     async def _ask(self, node: str, method: str, *arguments: object) -> Any:
         try:
             return await self._call(node, method, ASK_S, *arguments)
         except CallFailedError as failure:
-            raise LeverError(str(failure)) from None
+            raise InjectorError(str(failure)) from None
 
 
 def _tag(version: str) -> str:

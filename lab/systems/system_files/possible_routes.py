@@ -8,7 +8,7 @@ from lab.plan.plan import Plan
 from lab.plan.workload_catalogue import BOUND, OVERLAPPING, SHARINGS, UNSHARED
 from lab.systems.system_files.api import Promise
 from lab.systems.system_files.system_file import SystemFile
-from nemesis.levers.custom_levers import Removal
+from nemesis.injectors.custom_injectors import Removal
 
 _TOPIC_AND_CLIENT_FACTORIES: Final = ("create", "declare", "client", "consumer")
 

@@ -9,8 +9,8 @@ from lab.systems.interface.topic_changes import refused_steps
 from lab.systems.system_files.claims import elected_successor
 from lab.systems.system_files.failure_texts import short
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.levers.operator_levers import TopicChange, TopicRequest
-from nemesis.world import LeverError
+from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
+from nemesis.world import InjectorError
 
 METHODS: Final = ("topic_changes", "alter_topic", "topic_value")
 HARMLESS_LIMIT: Final = 2_000_000_000
@@ -30,7 +30,7 @@ class FileTopicChanges:
 
     async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
         """Ask the first leader for a change of a topic, through the system file's method `alter_topic`. Raises
-        LeverError."""
+        InjectorError."""
         self.has_added_partitions |= request.change is TopicChange.PARTITIONS
         await self._ask(leaders[0], "alter_topic", SEND_S, request.topic, request.change.value, request.value)
 
@@ -38,20 +38,21 @@ class FileTopicChanges:
         """Return a node's current value of what the request changes, such as the number of partitions; None if it need
         not know it.
 
-        The value comes from the method `topic_value` of the broker's adapter (its system file). Raises LeverError.
+        The value comes from the method `topic_value` of the broker's adapter (its system file). Raises InjectorError.
         """
         value = await self._ask(node, "topic_value", READ_S, request.topic, request.change.value)
         if value is not None and not isinstance(value, int):
             method = getattr(self._file.system, "topic_value")  # noqa: B009 - it is optional
-            raise LeverError(str(self._file.wrong_number(method, value, "a whole number or None")))
+            raise InjectorError(str(self._file.wrong_number(method, value, "a whole number or None")))
         return None if value is None else int(value)
 
     async def _ask(self, node: str, method: str, timeout_s: float, *arguments: object) -> Any:
-        """Call a method of the system file about a node, and return its result. Raises LeverError if the call fails."""
+        """Call a method of the system file about a node, and return its result. Raises InjectorError if the call
+        fails."""
         try:
             return await self._call(node, method, timeout_s, *arguments)
         except CallFailedError as failure:
-            raise LeverError(str(failure)) from None
+            raise InjectorError(str(failure)) from None
 
 
 def refused_changes(file: SystemFile, plan: Plan) -> dict[str, str]:

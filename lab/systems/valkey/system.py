@@ -58,7 +58,7 @@ from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
 from lab.systems.valkey.servers import node_program, tools, why_unsupported
 from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
-from nemesis.levers.operator_levers import TopicChange
+from nemesis.injectors.operator_injectors import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 

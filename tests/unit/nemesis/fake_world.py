@@ -4,13 +4,13 @@ import asyncio
 import random
 from collections.abc import Mapping, Sequence
 
-from nemesis.levers.impairment import UNIMPAIRED, ProbeResult
+from nemesis.injectors.impairment import UNIMPAIRED, ProbeResult
 from nemesis.world import (
     Canaries,
     Configuration,
     DiskProbe,
     Election,
-    LeverError,
+    InjectorError,
     LimitProbe,
     Matrix,
     Moment,
@@ -101,7 +101,7 @@ class FakeProcesses:
 
     async def kill(self, node: str, fault_id: str) -> str:
         if self.states[node] not in (NodeState.RUNNING, NodeState.PAUSED):
-            raise LeverError(f"{node} is not running")
+            raise InjectorError(f"{node} is not running")
         self.states[node] = NodeState.DEAD
         self.endings[node] = "SIGKILL"
         return f"killed {node} for {fault_id}"
@@ -117,7 +117,7 @@ class FakeProcesses:
 
     async def start(self, node: str) -> str:
         if self.states[node] in (NodeState.RUNNING, NodeState.PAUSED):
-            raise LeverError(f"{node} runs already")
+            raise InjectorError(f"{node} runs already")
         self.states[node] = NodeState.RUNNING
         self.incarnations[node] += 1
         self.stores[node] = True
@@ -126,7 +126,7 @@ class FakeProcesses:
 
     async def destroy(self, node: str, fault_id: str) -> str:
         if self.states[node] is NodeState.DESTROYED:
-            raise LeverError(f"{node} is destroyed already")
+            raise InjectorError(f"{node} is destroyed already")
         del fault_id
         self.states[node] = NodeState.DESTROYED
         self.stores[node] = False
@@ -134,13 +134,13 @@ class FakeProcesses:
 
     async def pause(self, node: str) -> str:
         if self.states[node] is not NodeState.RUNNING:
-            raise LeverError(f"{node} is {self.states[node].value}")
+            raise InjectorError(f"{node} is {self.states[node].value}")
         self.states[node] = NodeState.PAUSED
         return f"paused {node}"
 
     async def resume(self, node: str) -> str:
         if self.states[node] is not NodeState.PAUSED:
-            raise LeverError(f"{node} is not paused")
+            raise InjectorError(f"{node} is not paused")
         self.states[node] = NodeState.RUNNING
         return f"resumed {node}"
 

@@ -9,8 +9,8 @@ from nemesis.active_faults import ZONES
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
 from nemesis.fault import UNKNOWN_OUTCOME, FaultRun, Verified
-from nemesis.levers.operator_levers import TopicRequest
-from nemesis.world import LeverError, NodeState
+from nemesis.injectors.operator_injectors import TopicRequest
+from nemesis.world import InjectorError, NodeState
 from tests.unit.nemesis.fake_world import FakeWorld
 
 LEADER, FOLLOWER = BROKERS = ("broker-a-0", "broker-a-1")
@@ -65,7 +65,7 @@ def test_a_change_that_all_brokers_report_is_proven(fake):
     assert record.evidence["request"] == {"change": "limit", "topic": "orders", "value": 7}
 
 
-@pytest.mark.parametrize("follower", [1, LeverError("no answer")])
+@pytest.mark.parametrize("follower", [1, InjectorError("no answer")])
 def test_one_broker_that_does_not_report_it_disproves_it(fake, follower):
     fake.topics.obeying = [LEADER]
     fake.topics.values[FOLLOWER] = follower
@@ -81,7 +81,7 @@ def test_brokers_that_need_not_know_it_neither_prove_nor_disprove_it(fake, obeyi
 def test_a_refused_request_is_sent_again(fake):
     async def refuse_once():
         if fake.topics.sent == 1:
-            raise LeverError("not the leader")
+            raise InjectorError("not the leader")
 
     fake.topics.on_send = refuse_once
     fake.world = dataclasses.replace(fake.world, patience=dataclasses.replace(fake.world.patience, member_s=60))
@@ -90,7 +90,7 @@ def test_a_refused_request_is_sent_again(fake):
 
 def test_a_request_that_a_healthy_cluster_refuses_is_not_proven(fake):
     async def refuse():
-        raise LeverError("forbidden")
+        raise InjectorError("forbidden")
 
     fake.topics.on_send = refuse
     record = injected(fake)
@@ -103,7 +103,7 @@ def test_a_server_that_dies_during_the_call_leaves_the_outcome_unknown_and_is_no
         await fake.processes.kill(LEADER, "f2")
         if is_back:
             await fake.processes.start(LEADER)
-        raise LeverError("connection reset")
+        raise InjectorError("connection reset")
 
     fake.topics.on_send = die
     record = injected(fake)
@@ -121,7 +121,7 @@ def test_a_cut_that_begins_and_ends_during_the_call_leaves_the_outcome_unknown(f
         ledger.cut("f2", frozenset({BROKERS}))
         await has_looked.wait()
         ledger.restore("f2")
-        raise LeverError("timeout")
+        raise InjectorError("timeout")
 
     fake.topics.on_send = cut
     assert injected(fake).has_unknown_outcome

@@ -7,7 +7,7 @@ import pytest
 
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
-from nemesis.levers.impairment import Impairment, ProbeResult, render_deviations
+from nemesis.injectors.impairment import Impairment, ProbeResult, render_deviations
 from tests.unit.nemesis.fake_world import FakeWorld
 
 SLOW = Impairment(rate_bps=10e6)

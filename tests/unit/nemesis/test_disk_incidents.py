@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from nemesis.fault import Verified
-from nemesis.world import DiskProbe, LeverError, NodeState
+from nemesis.world import DiskProbe, InjectorError, NodeState
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import fault_run, run
 
@@ -21,7 +21,7 @@ def test_a_power_cut_after_which_nothing_is_missing_is_not_proven():
     assert injected.evidence["broker-a-0"]["unsynced_file"] == "there"
 
 
-@pytest.mark.parametrize("error", [None, LeverError("no nftables"), OSError("no memory")])
+@pytest.mark.parametrize("error", [None, InjectorError("no nftables"), OSError("no memory")])
 def test_nobody_syncs_while_the_power_goes(error, monkeypatch):
     """And a cut that fails leaves the nodes as they were."""
     fake = FakeWorld()
@@ -47,7 +47,7 @@ def test_a_failed_power_cut_resumes_its_nodes_although_no_disk_can_be_disarmed(m
     fake = FakeWorld()
 
     async def refuse(*_):
-        raise LeverError("refused")
+        raise InjectorError("refused")
 
     monkeypatch.setattr(fake.network, "cut", refuse)
     monkeypatch.setattr(fake.disks, "disarm", refuse)
@@ -61,7 +61,7 @@ def test_a_disk_that_cannot_be_armed_leaves_the_syncs_of_the_others_working(monk
 
     async def arm_only_one(node, tail):
         if fake.disks.armed:
-            raise LeverError("the disk is full")
+            raise InjectorError("the disk is full")
         await arm(node, tail)
 
     monkeypatch.setattr(fake.disks, "arm", arm_only_one)

@@ -1,4 +1,4 @@
-"""Every declared kind of fault is listed, and the proofs of its example hold only if the levers work."""
+"""Every declared kind of fault is listed, and the proofs of its example hold only if the injectors work."""
 
 import importlib
 import pkgutil
@@ -9,13 +9,13 @@ import nemesis
 from nemesis import vocabulary
 from nemesis.catalogue import effects_of
 from nemesis.fault import Verified
-from nemesis.flaws import HEALINGS, LeverFlaw
+from nemesis.flaws import HEALINGS, InjectorFlaw
 from nemesis.kind import Kind
 from nemesis.vocabulary import all_kinds, declared_kind, kind_of
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run
 
-WITHOUT_FAKE_LEVER = {
+WITHOUT_FAKE_INJECTOR = {
     "block",
     "hold",
     "roll",
@@ -28,16 +28,16 @@ WITHOUT_FAKE_LEVER = {
     "disconnect",
     "command",
 }
-"""The kinds whose levers `FakeWorld` lacks. Each has tests of its own."""
-EXAMPLES = [kind.example for kind in all_kinds() if kind.word not in WITHOUT_FAKE_LEVER]
+"""The kinds whose injectors `FakeWorld` lacks. Each has tests of its own."""
+EXAMPLES = [kind.example for kind in all_kinds() if kind.word not in WITHOUT_FAKE_INJECTOR]
 SKIPPED_HEALINGS = (
     *HEALINGS,
-    LeverFlaw.NO_MEND,
-    LeverFlaw.NO_PLUG,
-    LeverFlaw.NO_DISK_REPAIR,
-    LeverFlaw.NO_RESTORATION,
-    LeverFlaw.NO_CLOCK_REPAIR,
-    LeverFlaw.NO_LIMIT_LIFTED,
+    InjectorFlaw.NO_MEND,
+    InjectorFlaw.NO_PLUG,
+    InjectorFlaw.NO_DISK_REPAIR,
+    InjectorFlaw.NO_RESTORATION,
+    InjectorFlaw.NO_CLOCK_REPAIR,
+    InjectorFlaw.NO_LIMIT_LIFTED,
 )
 
 
@@ -67,13 +67,13 @@ def test_injection_and_healing_are_proven(example):
 
 @pytest.mark.flaws
 @pytest.mark.parametrize("example", EXAMPLES)
-def test_an_injection_that_the_levers_skip_is_not_proven(example):
-    injected, _ = run(FakeWorld(), example, flaws=tuple(LeverFlaw))
+def test_an_injection_that_the_injectors_skip_is_not_proven(example):
+    injected, _ = run(FakeWorld(), example, flaws=tuple(InjectorFlaw))
     assert injected.verified is Verified.FALSE
 
 
 @pytest.mark.flaws
 @pytest.mark.parametrize("example", [example for example in EXAMPLES if not effects_of(example).permanent])
-def test_a_healing_that_the_levers_skip_is_not_proven(example):
+def test_a_healing_that_the_injectors_skip_is_not_proven(example):
     injected, healed = run(FakeWorld(), example, flaws=SKIPPED_HEALINGS)
     assert (injected.verified, healed.verified) == (Verified.TRUE, Verified.FALSE)

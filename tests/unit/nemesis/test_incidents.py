@@ -1,4 +1,4 @@
-"""Every fault, from asking to proven healing; and every lie of a lever, caught by the proof."""
+"""Every fault, from asking to proven healing; and every lie of an injector, caught by the proof."""
 
 import asyncio
 import dataclasses
@@ -9,11 +9,11 @@ import pytest
 
 from nemesis.catalogue import parse
 from nemesis.fault import Action, Record, UnsupportedError, Verified
-from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
-from nemesis.levers.impairment import ProbeResult
+from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, InjectorFlaw
+from nemesis.injectors.impairment import ProbeResult
 from nemesis.parsing.shape_parsing import SHAPES
 from nemesis.resources.disk import TROUBLES
-from nemesis.world import LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role
+from nemesis.world import InjectorError, Matrix, NodeState, Pair, ProofTimeouts, Role
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
 from tests.unit.nemesis.fault_runs import fault_run, run
 
@@ -113,49 +113,49 @@ LINES = [f"line:master,{asked}" for asked in ("delay=3ms", "loss=5%", "duplicate
 LINES += [f"line:broker-a-0,to=broker-a-1,{asked}" for asked in ("loss=2%", "duplicate=2%")]  # most others are well
 
 LIES = [
-    ("kill:master", LeverFlaw.NO_KILL, Action.INJECT),
-    ("kill:master", LeverFlaw.NO_START, Action.HEAL),
-    ("kill:master,signal=TERM", LeverFlaw.NO_KILL, Action.INJECT),
-    ("kill:master,signal=TERM", LeverFlaw.KILL_UNASKED, Action.INJECT),
-    ("power:all", LeverFlaw.NO_POWER_CUT, Action.INJECT),
-    ("power:master", LeverFlaw.NO_CUT, Action.INJECT),
-    ("power:master", LeverFlaw.NO_RESTORE, Action.HEAL),
-    ("power:master", LeverFlaw.NO_START, Action.HEAL),
-    *((f"disk:master,how={how}", LeverFlaw.NO_DISK_FAULT, Action.INJECT) for how in TROUBLES),
-    *((f"disk:master,how={how}", LeverFlaw.NO_DISK_REPAIR, Action.HEAL) for how in TROUBLES),
-    *((spec, LeverFlaw.NO_CLOCK_FAULT, Action.INJECT) for spec in CLOCKS),
-    *((spec, LeverFlaw.NO_CLOCK_REPAIR, Action.HEAL) for spec in CLOCKS),
-    *((spec, LeverFlaw.NO_LIMIT, Action.INJECT) for spec in HUNGRY),
-    *((spec, LeverFlaw.NO_LIMIT_LIFTED, Action.HEAL) for spec in HUNGRY),
-    ("corrupt:slave", LeverFlaw.NO_CORRUPTION, Action.INJECT),
-    ("corrupt:slave", LeverFlaw.NO_RESTORATION, Action.HEAL),
-    ("destroy:master", LeverFlaw.NO_DESTROY, Action.INJECT),
-    ("destroy:master", LeverFlaw.KILL_WITHOUT_DESTROY, Action.INJECT),
-    ("destroy:slave,rejoin=yes", LeverFlaw.NO_START, Action.HEAL),
-    ("promote:slave", LeverFlaw.NO_PROMOTE, Action.INJECT),
-    ("transfer:broker-a-1", LeverFlaw.NO_TRANSFER, Action.INJECT),
-    ("add:broker-a", LeverFlaw.NO_ADD, Action.INJECT),
-    ("add:broker-a,back=yes", LeverFlaw.NO_REMOVE, Action.HEAL),
-    ("remove:broker-a/follower", LeverFlaw.NO_REMOVE, Action.INJECT),
-    ("remove:broker-a/follower,back=yes", LeverFlaw.NO_ADD, Action.HEAL),
-    ("blackhole:leader", LeverFlaw.NO_CUT, Action.INJECT),
-    ("blackhole:leader", LeverFlaw.NO_RESTORE, Action.HEAL),
-    ("pause:one", LeverFlaw.NO_PAUSE, Action.INJECT),
-    *((spec, flaw, Action.INJECT) for spec in LINES for flaw in (LeverFlaw.NO_WORSEN, LeverFlaw.HALF_WORSEN)),
-    ("unplug:all", LeverFlaw.NO_UNPLUG, Action.INJECT),
-    ("unplug:all", LeverFlaw.NO_PLUG, Action.HEAL),
-    *((spec, LeverFlaw.NO_MEND, Action.HEAL) for spec in LINES),
-    ("pause:one", LeverFlaw.NO_RESUME, Action.HEAL),
-    *((f"partition:{shape}", LeverFlaw.NO_CUT, Action.INJECT) for shape in SHAPES),
-    *((f"partition:{shape}", LeverFlaw.NO_RESTORE, Action.HEAL) for shape in SHAPES),
-    ("partition:halves", LeverFlaw.HALF_CUT, Action.INJECT),
-    ("partition:halves", LeverFlaw.HALF_RESTORE, Action.HEAL),
+    ("kill:master", InjectorFlaw.NO_KILL, Action.INJECT),
+    ("kill:master", InjectorFlaw.NO_START, Action.HEAL),
+    ("kill:master,signal=TERM", InjectorFlaw.NO_KILL, Action.INJECT),
+    ("kill:master,signal=TERM", InjectorFlaw.KILL_UNASKED, Action.INJECT),
+    ("power:all", InjectorFlaw.NO_POWER_CUT, Action.INJECT),
+    ("power:master", InjectorFlaw.NO_CUT, Action.INJECT),
+    ("power:master", InjectorFlaw.NO_RESTORE, Action.HEAL),
+    ("power:master", InjectorFlaw.NO_START, Action.HEAL),
+    *((f"disk:master,how={how}", InjectorFlaw.NO_DISK_FAULT, Action.INJECT) for how in TROUBLES),
+    *((f"disk:master,how={how}", InjectorFlaw.NO_DISK_REPAIR, Action.HEAL) for how in TROUBLES),
+    *((spec, InjectorFlaw.NO_CLOCK_FAULT, Action.INJECT) for spec in CLOCKS),
+    *((spec, InjectorFlaw.NO_CLOCK_REPAIR, Action.HEAL) for spec in CLOCKS),
+    *((spec, InjectorFlaw.NO_LIMIT, Action.INJECT) for spec in HUNGRY),
+    *((spec, InjectorFlaw.NO_LIMIT_LIFTED, Action.HEAL) for spec in HUNGRY),
+    ("corrupt:slave", InjectorFlaw.NO_CORRUPTION, Action.INJECT),
+    ("corrupt:slave", InjectorFlaw.NO_RESTORATION, Action.HEAL),
+    ("destroy:master", InjectorFlaw.NO_DESTROY, Action.INJECT),
+    ("destroy:master", InjectorFlaw.KILL_WITHOUT_DESTROY, Action.INJECT),
+    ("destroy:slave,rejoin=yes", InjectorFlaw.NO_START, Action.HEAL),
+    ("promote:slave", InjectorFlaw.NO_PROMOTE, Action.INJECT),
+    ("transfer:broker-a-1", InjectorFlaw.NO_TRANSFER, Action.INJECT),
+    ("add:broker-a", InjectorFlaw.NO_ADD, Action.INJECT),
+    ("add:broker-a,back=yes", InjectorFlaw.NO_REMOVE, Action.HEAL),
+    ("remove:broker-a/follower", InjectorFlaw.NO_REMOVE, Action.INJECT),
+    ("remove:broker-a/follower,back=yes", InjectorFlaw.NO_ADD, Action.HEAL),
+    ("blackhole:leader", InjectorFlaw.NO_CUT, Action.INJECT),
+    ("blackhole:leader", InjectorFlaw.NO_RESTORE, Action.HEAL),
+    ("pause:one", InjectorFlaw.NO_PAUSE, Action.INJECT),
+    *((spec, flaw, Action.INJECT) for spec in LINES for flaw in (InjectorFlaw.NO_WORSEN, InjectorFlaw.HALF_WORSEN)),
+    ("unplug:all", InjectorFlaw.NO_UNPLUG, Action.INJECT),
+    ("unplug:all", InjectorFlaw.NO_PLUG, Action.HEAL),
+    *((spec, InjectorFlaw.NO_MEND, Action.HEAL) for spec in LINES),
+    ("pause:one", InjectorFlaw.NO_RESUME, Action.HEAL),
+    *((f"partition:{shape}", InjectorFlaw.NO_CUT, Action.INJECT) for shape in SHAPES),
+    *((f"partition:{shape}", InjectorFlaw.NO_RESTORE, Action.HEAL) for shape in SHAPES),
+    ("partition:halves", InjectorFlaw.HALF_CUT, Action.INJECT),
+    ("partition:halves", InjectorFlaw.HALF_RESTORE, Action.HEAL),
 ]
 
 
 @pytest.mark.flaws
 @pytest.mark.parametrize(("spec", "flaw", "half"), LIES)
-def test_a_lever_that_lies_is_caught(spec: str, flaw: LeverFlaw, half: Action) -> None:
+def test_an_injector_that_lies_is_caught(spec: str, flaw: InjectorFlaw, half: Action) -> None:
     injected, healed = run(FakeWorld(), spec, flaws=(flaw,))
     assert {Action.INJECT: injected, Action.HEAL: healed}[half].verified is Verified.FALSE
     if half is Action.HEAL:
@@ -172,8 +172,8 @@ def test_a_node_that_does_not_end_when_asked_was_killed_like_any_other():
 
 @pytest.mark.flaws
 def test_every_no_op_is_among_the_lies() -> None:
-    assert {flaw for _, flaw, _ in LIES} == set(LeverFlaw)
-    assert {*INJECTIONS, *ELECTED_INJECTIONS, *HEALINGS} < set(LeverFlaw)
+    assert {flaw for _, flaw, _ in LIES} == set(InjectorFlaw)
+    assert {*INJECTIONS, *ELECTED_INJECTIONS, *HEALINGS} < set(InjectorFlaw)
 
 
 @pytest.mark.flaws
@@ -284,7 +284,7 @@ def test_a_node_that_cannot_be_started_again_is_named_with_the_reason(monkeypatc
     fake = FakeWorld()
 
     async def start(node):
-        raise LeverError(f"{node} cannot be started: no space left on device")
+        raise InjectorError(f"{node} cannot be started: no space left on device")
 
     monkeypatch.setattr(fake.processes, "start", start)
     _, healed = run(fake, "kill:master")
@@ -376,18 +376,18 @@ def test_clients_that_stay_connected_are_cut_off_only_on_request(shape: str, cut
     assert any(source.startswith("client") for source, _ in world.ledger.cut_links()) == cuts_clients
 
 
-def test_a_world_without_the_lever_says_unsupported_and_a_broken_one_does_not_raise() -> None:
+def test_a_world_without_the_injector_says_unsupported_and_a_broken_one_does_not_raise() -> None:
     async def story() -> None:
         fake = FakeWorld()
 
-        async def no_lever(fault_id: str, pairs: object) -> str:
+        async def no_injector(fault_id: str, pairs: object) -> str:
             raise UnsupportedError("no nftables here")
 
         async def broken(fault_id: str, pairs: object) -> str:
             raise OSError("boom")
 
-        for lever, verified in ((no_lever, Verified.UNSUPPORTED), (broken, Verified.FALSE)):
-            fake.network.cut = lever  # type: ignore[method-assign]
+        for injector, verified in ((no_injector, Verified.UNSUPPORTED), (broken, Verified.FALSE)):
+            fake.network.cut = injector  # type: ignore[method-assign]
             record = await fault_run(fake, "partition:halves").inject()
             assert record.verified is verified
             assert record.value()["verified"] == verified.value

@@ -83,7 +83,7 @@ def test_an_addition_that_found_no_spare_node_removes_none():
     assert fake.members.left == []
 
 
-def test_groups_that_do_not_elect_have_no_such_levers() -> None:
+def test_groups_that_do_not_elect_have_no_such_injectors() -> None:
     """Unsupported, which is refused before a run or makes it unknown."""
     fake = FakeWorld()
     fake.world = dataclasses.replace(fake.world, members=None)

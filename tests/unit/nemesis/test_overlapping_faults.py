@@ -6,7 +6,7 @@ from unittest import mock
 import pytest
 
 from nemesis.fault import Record, Verified
-from nemesis.levers.impairment import Impairment
+from nemesis.injectors.impairment import Impairment
 from nemesis.world import (
     Canaries,
     NodeState,

@@ -10,10 +10,10 @@ from lab.recording.journal import Journal
 from lab.stages.loading.send_watch import JournalSends
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
-from nemesis.flaws import LeverFlaw
-from nemesis.levers.watching import SendsSeen
+from nemesis.flaws import InjectorFlaw
+from nemesis.injectors.watching import SendsSeen
 from nemesis.timing.risk_window import ATTEMPTS, SENDS
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import fault_run, run
 
@@ -100,14 +100,14 @@ def test_a_repeated_window_opens_between_two_sends():
 
 
 def test_a_window_whose_cut_did_nothing_is_not_proven():
-    injected, _ = run(LoadedWorld(), "kill:broker-a-0,window=replication", (LeverFlaw.NO_CUT,))
+    injected, _ = run(LoadedWorld(), "kill:broker-a-0,window=replication", (InjectorFlaw.NO_CUT,))
     assert injected.verified is Verified.FALSE
 
 
 @pytest.mark.parametrize("stopped", ["replication", "fsync"])
 def test_a_fault_that_fails_closes_its_window(stopped):
     async def refuse(*_):
-        raise LeverError("the disk is full")
+        raise InjectorError("the disk is full")
 
     fake = LoadedWorld()
     fake.disks.arm = refuse

@@ -9,7 +9,7 @@ import pytest
 
 from nemesis.catalogue import parse
 from nemesis.fault import FaultError, FaultRun, Verified
-from nemesis.levers.operator_levers import Change, Reported
+from nemesis.injectors.operator_injectors import Change, Reported
 from nemesis.network.hold import ALL_CUT, NOT_ABANDONED
 from nemesis.restarts.restart import Restart
 from nemesis.world import (
@@ -19,7 +19,7 @@ from nemesis.world import (
     Canaries,
     Configuration,
     DiskProbe,
-    LeverError,
+    InjectorError,
     LimitProbe,
     NodeState,
     PortState,
@@ -35,8 +35,8 @@ ONE_TARGET = pytest.mark.parametrize("node", [FIRST, LAST])
 def falsify(world, observation, subject, answer):
     """Let an observation, such as `processes.port`, give `answer` about one subject and the truth about all others."""
     lever_name, method = observation.split(".")
-    lever = getattr(world, lever_name)
-    truthful = getattr(lever, method)
+    injector = getattr(world, lever_name)
+    truthful = getattr(injector, method)
 
     def observe(asked, *more):
         return answer if asked == subject else truthful(asked, *more)
@@ -44,7 +44,7 @@ def falsify(world, observation, subject, answer):
     async def observe_later(asked, *more):
         return answer if asked == subject else await truthful(asked, *more)
 
-    setattr(lever, method, observe_later if inspect.iscoroutinefunction(truthful) else observe)
+    setattr(injector, method, observe_later if inspect.iscoroutinefunction(truthful) else observe)
 
 
 def holds(proof):
@@ -269,11 +269,11 @@ def hold_run(probes, abandoned=1):
         for probe in probes:
             probe.old = not probe.is_cut
 
-    lever = mock.AsyncMock(retransmission_s=lambda fault_id: 0)
-    lever.probe.side_effect = probes
-    lever.release.side_effect = release
-    lever.abandoned.return_value = abandoned
-    world = replace(FakeWorld().world, holds=lever)
+    injector = mock.AsyncMock(retransmission_s=lambda fault_id: 0)
+    injector.probe.side_effect = probes
+    injector.release.side_effect = release
+    injector.abandoned.return_value = abandoned
+    world = replace(FakeWorld().world, holds=injector)
     return FaultRun("f1", parse(f"hold:{FIRST},to=client-1+client-2").fault(), world)
 
 
@@ -363,7 +363,7 @@ def test_a_step_of_a_roll_must_bring_its_node_back(observation, answer):
     assert not holds(restart.prove_healed(world))
 
 
-@pytest.mark.parametrize("report", [Reported("1", differences=("it runs 1",)), LeverError("no answer")])
+@pytest.mark.parametrize("report", [Reported("1", differences=("it runs 1",)), InjectorError("no answer")])
 def test_a_rolled_node_must_report_the_change(report):
     restart, world = restart_and_world()
     healed(world, restart)
@@ -396,7 +396,7 @@ def test_every_client_host_must_confirm_an_idle_step(silent, is_proven):
         *("disk:all", "power:all", "starve:all", "unplug:all", "kill:all,signal=TERM", "line:master,loss=5%", "add"),
     ],
 )
-def test_a_fault_without_its_lever_is_unsupported(spec):
-    levers = ("clocks", "corruption", "failing", "disks", "limits", "cables", "endings", "lines", "members")
-    world = replace(FakeWorld().world, **dict.fromkeys(levers))
+def test_a_fault_without_its_injector_is_unsupported(spec):
+    injectors = ("clocks", "corruption", "failing", "disks", "limits", "cables", "endings", "lines", "members")
+    world = replace(FakeWorld().world, **dict.fromkeys(injectors))
     assert asyncio.run(FaultRun("f1", parse(spec).fault(), world).inject()).verified is Verified.UNSUPPORTED

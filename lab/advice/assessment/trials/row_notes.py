@@ -21,7 +21,7 @@ from lab.advice.assessment.trials.outcomes import (
 from lab.advice.events.event import Event, Victim
 from lab.advice.events.observed import Observed, ObservedFault
 from lab.stages.results.outcome import Outcome
-from nemesis.levers.operator_levers import Handover
+from nemesis.injectors.operator_injectors import Handover
 
 _BOUND_IGNORED: Final = (
     "The plan's bound never_handled lets `lab run` pass with this loss. An assessment counts every loss, unless "

@@ -25,7 +25,7 @@ from lab.systems.rocketmq.description import RELEASE_SLACK_S, failover_s
 from lab.systems.rocketmq.node_calls import CLUSTER, READ_TIMEOUT_S
 from lab.systems.rocketmq.send_ok import send_ok_guarantee
 from lab.systems.rocketmq.setting_values import name_server_settings, values_of
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from nodes.client.node_admin import read_settings
 from nodes.remoting.codes import ResponseCode
 from nodes.remoting.command import Command
@@ -101,7 +101,7 @@ class RocketMQWithControllers(RocketMQSystem):
             return settings
         config = await self._ask_controller(node, controller_port.ask_config(), READ_TIMEOUT_S)
         if config is None or config.code != ResponseCode.SUCCESS:
-            raise LeverError(f"the controller in {node} does not report its settings")
+            raise InjectorError(f"the controller in {node} does not report its settings")
         return {**settings, **{key: value for key, value in read_settings(config).items() if key != "listenPort"}}
 
     async def unlike(self, node: str) -> list[str]:
@@ -189,16 +189,16 @@ class RocketMQWithControllers(RocketMQSystem):
         group = self._topology.group_of(node)
         epochs = await self._epochs(node)
         if group is None or epochs is None or epochs.broker_id <= 0:
-            raise LeverError(f"{node} does not answer as a slave, so {leader} cannot hand over to it")
+            raise InjectorError(f"{node} does not answer as a slave, so {leader} cannot hand over to it")
         await self._in_sync(group.name)
         if self._leader is None:
-            raise LeverError("no controller answers as the one that leads")
+            raise InjectorError("no controller answers as the one that leads")
         election_request = controller_port.ask_election(CLUSTER, group.name, epochs.broker_id)
         answer = await self._ask_controller(self._leader, election_request)
         if answer is None:
-            raise LeverError(f"the controller in {self._leader} does not answer")
+            raise InjectorError(f"the controller in {self._leader} does not answer")
         if answer.code != ResponseCode.SUCCESS:
-            raise LeverError(f"the controller in {self._leader} does not appoint {node}: {answer.remark}")
+            raise InjectorError(f"the controller in {self._leader} does not appoint {node}: {answer.remark}")
         return f"the controller in {self._leader} appointed {node}, which is its id {epochs.broker_id}"
 
     async def leading_controller(self, namesrvs: Sequence[str]) -> str | None:
@@ -210,12 +210,12 @@ class RocketMQWithControllers(RocketMQSystem):
         return max(claiming, key=lambda name: named.count(self._id(name)), default=None)
 
     async def add_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: brokers register themselves with the controllers."""
-        raise LeverError(f"{leader} cannot add {node}: {FIXED}")
+        """Raise InjectorError: brokers register themselves with the controllers."""
+        raise InjectorError(f"{leader} cannot add {node}: {FIXED}")
 
     async def remove_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: the master cannot remove a registered broker."""
-        raise LeverError(f"{leader} cannot remove {node}: {FIXED}")
+        """Raise InjectorError: the master cannot remove a registered broker."""
+        raise InjectorError(f"{leader} cannot remove {node}: {FIXED}")
 
     # --- inside
 

@@ -21,7 +21,7 @@ from lab.systems.rocketmq.apache.system import RocketMQSystem, delayed_of, ends_
 from lab.systems.rocketmq.calls import LogPiece, NodeStatus, RaftView
 from lab.systems.rocketmq.dledger import LEADER, member_id, member_settings, node_of
 from lab.systems.rocketmq.log_entries import LogEntry
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from nodes.remoting.command import Command
 
 TRIES: Final = 3  # attempts for a status, if the term changes meanwhile
@@ -165,20 +165,20 @@ class RocketMQWithDLedger(RocketMQSystem):
         group = self._group(leader)
         term = await self._term(leader)
         if term is None:
-            raise LeverError(f"{leader} does not answer on its Raft port")
+            raise InjectorError(f"{leader} does not answer on its Raft port")
         transfer = raft_port.ask_transfer(group.name, member_id(leader), member_id(node), term)
         answer = await self._raft(leader, transfer, TRANSFER_TIMEOUT_S)
         if reason := raft_port.refusal(answer):
-            raise LeverError(f"{leader} did not hand over to {node}: {reason}")
+            raise InjectorError(f"{leader} did not hand over to {node}: {reason}")
         return f"{leader} was asked to hand over to {node}"
 
     async def add_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: the members of a DLedger group are fixed by its configuration."""
-        raise LeverError(f"{leader} cannot add {node}: {FIXED}")
+        """Raise InjectorError: the members of a DLedger group are fixed by its configuration."""
+        raise InjectorError(f"{leader} cannot add {node}: {FIXED}")
 
     async def remove_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: the members of a DLedger group are fixed by its configuration."""
-        raise LeverError(f"{leader} cannot remove {node}: {FIXED}")
+        """Raise InjectorError: the members of a DLedger group are fixed by its configuration."""
+        raise InjectorError(f"{leader} cannot remove {node}: {FIXED}")
 
     async def read_log(self, node: str, offset: int) -> LogPiece | None:
         """Read the log from the member's files, up to its present end."""

@@ -41,7 +41,7 @@ from lab.systems.rocketmq.pending import timers_in_wheel, waiting_timers
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import name_server_settings, resolved, settings_of, values_of
 from lab.systems.rocketmq.startup import create_used_topics
-from nemesis.world import LeverError, ProofTimeouts
+from nemesis.world import InjectorError, ProofTimeouts
 from nodes.client.pull_protocol import pull_request
 from nodes.client.queues import MessageQueue
 from nodes.client.subscription import Subscription
@@ -205,7 +205,7 @@ class RocketMQSystem(RocketMQNodes):
         if self._kind(node) == "namesrv":
             return "", []
         if (runtime := await self._runtime(node)) is None:
-            raise LeverError(f"{node} does not report its version")
+            raise InjectorError(f"{node} does not report its version")
         version = runtime.get("brokerVersionDesc", "").removeprefix("V").replace("_", ".")
         is_meant = version.partition(".SNAPSHOT")[0] == self.version_of(node).partition("-")[0]
         return version, [] if is_meant else [f"{node} reports the version {version}, not {self.version_of(node)}"]
@@ -342,7 +342,7 @@ class RocketMQSystem(RocketMQNodes):
         return reasons
 
     async def change_role(self, node: str, part: Assigned) -> str:
-        """Set the role and the id of a running broker, as `mqadmin updateBrokerConfig` does. Raises LeverError.
+        """Set the role and the id of a running broker, as `mqadmin updateBrokerConfig` does. Raises InjectorError.
 
         Its permission is set to the present value, after which it registers at once.
         """
@@ -354,16 +354,16 @@ class RocketMQSystem(RocketMQNodes):
         return f"set brokerId={part.broker_id} and brokerRole={part.role} on {node} without a restart"
 
     async def add_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: a master and its slaves have no membership."""
-        raise LeverError(f"{leader} cannot add {node}: {NO_ELECTIONS}")
+        """Raise InjectorError: a master and its slaves have no membership."""
+        raise InjectorError(f"{leader} cannot add {node}: {NO_ELECTIONS}")
 
     async def remove_member(self, leader: str, node: str) -> str:
-        """Raise LeverError: a master and its slaves have no membership."""
-        raise LeverError(f"{leader} cannot remove {node}: {NO_ELECTIONS}")
+        """Raise InjectorError: a master and its slaves have no membership."""
+        raise InjectorError(f"{leader} cannot remove {node}: {NO_ELECTIONS}")
 
     async def hand_over(self, leader: str, node: str) -> str:
-        """Raise LeverError: only an operator's promotion replaces a master."""
-        raise LeverError(f"{leader} cannot hand over to {node}: {NO_ELECTIONS}")
+        """Raise InjectorError: only an operator's promotion replaces a master."""
+        raise InjectorError(f"{leader} cannot hand over to {node}: {NO_ELECTIONS}")
 
     def elections(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
         """Return no events, since a master is not elected."""

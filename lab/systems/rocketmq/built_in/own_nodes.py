@@ -26,7 +26,7 @@ from lab.systems.rocketmq.setting_values import (
     resolved,
     settings_of,
 )
-from nemesis.world import LeverError, ProofTimeouts
+from nemesis.world import InjectorError, ProofTimeouts
 from nodes.client.results import CommandFailed
 from nodes.config import write_properties
 from nodes.remoting.client import CallError, RemotingClient
@@ -147,11 +147,11 @@ class PythonSystem(RocketMQNodes):
 
     async def reported_version(self, node: str) -> tuple[str, list[str]]:
         """Return the version that a running node reports, and a sentence if that is not the one of its plan. Raises
-        LeverError if it does not answer. Our nodes tell the folder of their code."""
+        InjectorError if it does not answer. Our nodes tell the folder of their code."""
         try:
             folder = (self._folder.node(node) / CODE_FILE).read_text(encoding="utf-8")
         except OSError:
-            raise LeverError(f"{node} has not told the folder of its code") from None
+            raise InjectorError(f"{node} has not told the folder of its code") from None
         is_meant = folder == str(code_folder(self.plan_of(node).cluster.version))
         return folder, [] if is_meant else [f"{node} runs the code in {folder}, not {self.version_of(node)}"]
 
@@ -167,7 +167,7 @@ class PythonSystem(RocketMQNodes):
             await client.close()
 
     async def change_role(self, node: str, part: Assigned) -> str:
-        """Send LAB_CHANGE_ROLE. Raises LeverError with the broker's reason."""
+        """Send LAB_CHANGE_ROLE. Raises InjectorError with the broker's reason."""
         change = self._admin().lab_change_role(node, part.broker_id, part.role, ROLE_TIMEOUT_S)
         return await _done(change, f"{node} did not become {part.role}", f"{node} became {part.role} by one admin call")
 
@@ -239,11 +239,11 @@ class PythonSystem(RocketMQNodes):
 
 
 async def _done(change: Awaitable[object], refusal: str, done: str) -> str:
-    """Wait for a change and return `done`. Raises LeverError with `refusal` and the node's reason."""
+    """Wait for a change and return `done`. Raises InjectorError with `refusal` and the node's reason."""
     try:
         await change
     except CommandFailed as error:
-        raise LeverError(f"{refusal}: {error.reason}") from None
+        raise InjectorError(f"{refusal}: {error.reason}") from None
     return done
 
 
@@ -279,7 +279,7 @@ def read_status(node: str, body: Mapping[str, Any], group: Group | None = None) 
 async def mqadmin(hosts: Hosts, host: str, arguments: Sequence[str]) -> str:
     """Run one command of brokerlab's own `mqadmin` on a host, as an operator would; return its output in one line.
 
-    Raises LeverError if the command fails.
+    Raises InjectorError if the command fails.
     """
     process = await asyncio.create_subprocess_exec(
         *hosts.exec_argv(host, python_command("nodes.commands.admin", *arguments)),
@@ -293,8 +293,8 @@ async def mqadmin(hosts: Hosts, host: str, arguments: Sequence[str]) -> str:
     except TimeoutError:
         process.kill()
         await process.wait()
-        raise LeverError(f"mqadmin {arguments[0]} did not end in {MQADMIN_TIMEOUT_S:.0f} s") from None
+        raise InjectorError(f"mqadmin {arguments[0]} did not end in {MQADMIN_TIMEOUT_S:.0f} s") from None
     text = f"mqadmin {arguments[0]}: {' '.join(output.decode(errors='replace').split())}"
     if process.returncode:
-        raise LeverError(text)
+        raise InjectorError(text)
     return text

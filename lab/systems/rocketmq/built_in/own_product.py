@@ -16,7 +16,7 @@ from lab.systems.rocketmq.built_in.own_settings import DECLARED
 from lab.systems.rocketmq.product import RocketMQProduct
 from lab.version import VERSION
 from nemesis.effects import Effect
-from nemesis.levers.operator_levers import Change
+from nemesis.injectors.operator_injectors import Change
 lazy from lab.systems.interface.changes import changes_of
 lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
 lazy from nodes import proxy

@@ -12,7 +12,7 @@ from lab.systems.product import NEEDS_OWN_NODES
 from lab.systems.rocketmq.setting_values import settings_of
 from nemesis.catalogue import FaultSpec, effects_of
 from nemesis.effects import Effect, Need
-from nemesis.levers.operator_levers import TopicChange
+from nemesis.injectors.operator_injectors import TopicChange
 from nemesis.targets import MOMENT_WORDS
 from nemesis.vocabulary import declared_kind
 from nemesis.world import Moment

@@ -32,7 +32,7 @@ from lab.hosts.processes.supervisor import Supervisor, is_explained
 from lab.hosts.storage import disks
 from lab.infrastructure import NodeSpec
 from lab.stages.journaling.lab_journal import SAMPLES_KEPT, thinned
-from nemesis.world import LeverError, Share
+from nemesis.world import InjectorError, Share
 
 SLEEPER = [sys.executable, "-I", "-S", "-c", "import time; time.sleep(3600)"]
 WAIT_S = 30.0
@@ -293,7 +293,7 @@ def test_what_is_not_there_cannot_be_destroyed(tmp_path: Path) -> None:
 
     async def destroy() -> None:
         try:
-            with pytest.raises(LeverError, match=r"n has no store at .*store that could be destroyed"):
+            with pytest.raises(InjectorError, match=r"n has no store at .*store that could be destroyed"):
                 await nodes.destroy("n", "f1")
             (tmp_path / "store").mkdir()
             (tmp_path / "store" / "commitlog").write_text("records")

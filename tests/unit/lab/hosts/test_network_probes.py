@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.hosts.networking import link_probes, reachability
-from nemesis.levers.impairment import Impairment, render_deviations
+from nemesis.injectors.impairment import Impairment, render_deviations
 
 AB = ("a", "b")
 BA = ("b", "a")

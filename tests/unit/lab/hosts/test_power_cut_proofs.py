@@ -11,8 +11,8 @@ from lab.hosts.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.storage import power_cuts
 from lab.hosts.storage.power_cuts import PowerCuts
-from nemesis.levers.disk_levers import SYNCED, UNSYNCED
-from nemesis.world import LeverError, Tail
+from nemesis.injectors.disk_injectors import SYNCED, UNSYNCED
+from nemesis.world import InjectorError, Tail
 
 
 class Node:
@@ -118,7 +118,7 @@ def test_syncs_are_held_back_from_the_arming_on_only_for_a_damaged_tail(power, n
 def test_syncs_return_again_if_the_canary_cannot_be_written(power, node, monkeypatch):
     """That happens on a full disk. Nothing else would end the delay, and the node would be blamed for its stall."""
     monkeypatch.setattr(power_cuts, "_arm", fail)
-    with pytest.raises(LeverError, match="No space left"):
+    with pytest.raises(InjectorError, match="No space left"):
         asyncio.run(power.arm("node", Tail.TORN))
     assert node.faults == DiskFaults()
 
@@ -126,7 +126,7 @@ def test_syncs_return_again_if_the_canary_cannot_be_written(power, node, monkeyp
 def test_no_sync_returns_during_the_shutdown_and_a_failed_shutdown_is_refused(power, node, monkeypatch):
     during = []
     monkeypatch.setattr(power_cuts, "_shut_down", lambda folder: fail(during.append(node.faults)))
-    with pytest.raises(LeverError, match="cannot be cut"):
+    with pytest.raises(InjectorError, match="cannot be cut"):
         asyncio.run(power.lose_power("node", "f1"))
     assert (during, node.faults, node.runs) == ([NO_SYNC], DiskFaults(), True)
 
@@ -140,7 +140,7 @@ def test_a_cut_is_refused_if_the_nodes_syncfs_had_no_effect(power, node, step, p
     mount.passes_syncfs = passes_syncfs
     power._layer = {"node": mount}.get
     node.file_gate = SimpleNamespace(syncfs_callers={caller})
-    with pytest.raises(LeverError, match="syncfs") if is_refused else contextlib.nullcontext():
+    with pytest.raises(InjectorError, match="syncfs") if is_refused else contextlib.nullcontext():
         asyncio.run(step(power, "node"))
 
 
@@ -150,5 +150,5 @@ def test_without_a_filter_a_cut_is_refused_for_servers_that_may_call_syncfs(powe
     power._layer = {"node": mount}.get
     power.may_call_syncfs = may_call_syncfs
     node.file_gate = None
-    with pytest.raises(LeverError, match="file-filter") if may_call_syncfs else contextlib.nullcontext():
+    with pytest.raises(InjectorError, match="file-filter") if may_call_syncfs else contextlib.nullcontext():
         asyncio.run(power.arm("node"))

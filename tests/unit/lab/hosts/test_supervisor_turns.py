@@ -18,7 +18,7 @@ from lab.hosts.processes.supervisor import Supervisor
 from lab.infrastructure import NodeExit, NodeSpec
 from nemesis.fault import FaultRun, Verified
 from nemesis.processes.process import Destroy, Kill
-from nemesis.world import LeverError, Network, NodeState, PortState, ProofTimeouts, Role, RoleReport, World
+from nemesis.world import InjectorError, Network, NodeState, PortState, ProofTimeouts, Role, RoleReport, World
 
 # A node: it makes its store when it is told to start, and lives until somebody ends it.
 BODY = "mkdir -p {store}; echo > {store}/log; trap 'exit 0' TERM; while :; do sleep 0.05; done"
@@ -87,7 +87,7 @@ def test_a_node_is_started_once(tmp_path: Path) -> None:
     async def story(cluster: Cluster) -> None:
         starts = (cluster.supervisor.start("m"), cluster.supervisor.start("m"))
         results = await asyncio.gather(*starts, return_exceptions=True)
-        assert [type(result) for result in results] == [str, LeverError]
+        assert [type(result) for result in results] == [str, InjectorError]
         assert cluster.supervisor.incarnation("m") == 1
 
     run_cluster(tmp_path, story)
@@ -113,7 +113,7 @@ def test_who_is_being_ended_is_not_killed_on_top_of_it(tmp_path: Path) -> None:
         await cluster.up()
         both = (cluster.supervisor.terminate("m", 5.0), cluster.supervisor.kill("m", "f1"))
         results = await asyncio.gather(*both, return_exceptions=True)
-        assert isinstance(results[1], LeverError)
+        assert isinstance(results[1], InjectorError)
 
     cluster = run_cluster(tmp_path, story)
     assert [(node_exit.expected, node_exit.fault) for node_exit in cluster.exits] == [(True, None)]

@@ -1,4 +1,4 @@
-"""The fault hold in whole simulated runs: it counts only if a request was given up, and its lever works."""
+"""The fault hold in whole simulated runs: it counts only if a request was given up, and its injector works."""
 
 import pytest
 
@@ -40,7 +40,7 @@ def test_where_faults_may_be_skipped_such_a_hold_is_not_counted():
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(("flaw", "half"), [("no-cut", "injection proven"), ("no-restore", "healing proven")])
-def test_a_lever_that_only_reports_its_work_is_noticed(flaw, half):
+def test_an_injector_that_only_reports_its_work_is_noticed(flaw, half):
     verdict = judged(LONG, lever_flaws=[flaw])
     assert (verdict.valid.word, verdict.faults[0][half]) == ("unknown", "false")
 

@@ -10,7 +10,7 @@ from lab.errors import LabBugError
 from lab.simulation.disk import ProcessDisk
 from lab.simulation.hosts import SimulatedHosts
 from lab.simulation.scheduler import BOOT_S, PAUSED, Scheduler
-from nemesis.levers.impairment import Impairment
+from nemesis.injectors.impairment import Impairment
 from nemesis.world import DiskFailure
 
 PORT = 7

@@ -14,7 +14,7 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.rocketmq.calls import Assigned
 from lab.systems.rocketmq.cluster import RocketMQ
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 
 class System(PythonSystem):
@@ -41,7 +41,7 @@ class System(PythonSystem):
 
     async def switch_master(self, node: str, part: Assigned) -> str:
         if not self.switches:
-            raise LeverError("the slave is behind")
+            raise InjectorError("the slave is behind")
         return f"switched to {node} as {part.role}"
 
 

@@ -19,7 +19,7 @@ from lab.stages.checking.checks import mistakes_of
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.preview import preview
 from nemesis.command_step import expanded_arguments
-from nemesis.levers.custom_levers import Command, Removal
+from nemesis.injectors.custom_injectors import Command, Removal
 from nemesis.vocabulary import drawn_kinds
 
 FULL = Command(("cli", "${TARGET_HOST}"), "target", None, 5.0, Removal.CONSUMED)

@@ -12,7 +12,7 @@ from lab.stages.draining.drain_phase import ShownSteps
 from lab.stages.draining.drain_target import DrainTarget
 from lab.systems.interface.contract import View
 from nemesis.fault import Verified
-from nemesis.world import LeverError, NodeState, ProofTimeouts
+from nemesis.world import InjectorError, NodeState, ProofTimeouts
 from tests.unit.nemesis.fake_world import SERVERS, FakeProcesses
 from tests.unit.nodes.failover_support import run_virtually
 
@@ -81,7 +81,7 @@ def test_helpers_and_removed_nodes_stay_down(cluster):
     assert revived(cluster) == (True, f"{LAST} was removed, so it is not restarted")
 
 
-@pytest.mark.parametrize("start", [LeverError("no space"), "started, and ended at once"])
+@pytest.mark.parametrize("start", [InjectorError("no space"), "started, and ended at once"])
 def test_a_node_that_stays_dead_breaks_the_rule(cluster, start):
     cluster.supervisor.states[LAST] = NodeState.DEAD
     cluster.supervisor.start = mock.AsyncMock(side_effect=[start])

@@ -13,7 +13,7 @@ from lab.stages.draining.drain_target import DrainTarget
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.tested_cluster.testcluster import TestCluster
-from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts
+from nemesis.world import InjectorError, NodeState, PortState, ProofTimeouts
 from tests.unit.nodes.failover_support import run_virtually
 
 
@@ -36,7 +36,7 @@ class Processes:
         assert fault_id == "D8"
         self.states[node] = NodeState.DEAD
         if node == "two":
-            raise LeverError("two is not running")
+            raise InjectorError("two is not running")
         return f"SIGKILL {node}"
 
     async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
@@ -44,7 +44,7 @@ class Processes:
 
     async def start(self, node: str) -> str:
         if node == "three":
-            raise LeverError("three cannot be started")
+            raise InjectorError("three cannot be started")
         self.states[node] = NodeState.RUNNING
         return f"started {node}"
 

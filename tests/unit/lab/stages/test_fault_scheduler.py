@@ -18,7 +18,7 @@ from lab.stages.faults.fault_progress import FaultRecorder
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun
-from nemesis.world import LeverError, NothingStoredError, ProofTimeouts, World
+from nemesis.world import InjectorError, NothingStoredError, ProofTimeouts, World
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nodes.failover_support import VirtualLoop
 
@@ -147,8 +147,8 @@ def test_a_fault_that_may_be_skipped_hits_those_of_its_targets_that_are_up(tmp_p
     assert course_of(steps, tmp_path)["f2 inject"] == "unproven"
 
 
-@pytest.mark.parametrize(("error", "is_skipped"), [(NothingStoredError, True), (LeverError, False)])
-def test_a_store_without_messages_is_no_target_but_a_broken_lever_is_no_reason_to_skip(error, is_skipped) -> None:
+@pytest.mark.parametrize(("error", "is_skipped"), [(NothingStoredError, True), (InjectorError, False)])
+def test_a_store_without_messages_is_no_target_but_a_broken_injector_is_no_reason_to_skip(error, is_skipped) -> None:
     world = FakeWorld().world
     world.ledger.skips_missed = True
     with mock.patch.object(world.corruption, "corrupt", side_effect=error("no")):

@@ -5,7 +5,7 @@ import pytest
 from lab.recording.injections import injections
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from nemesis.effects import Effect
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from tests.simulated import SMALL, simulate
 
 
@@ -15,7 +15,7 @@ def test_a_removal_that_is_due_during_a_failing_one_waits_and_is_refused(monkeyp
 
     async def fail(self, leader, node):
         asked.add(node)
-        raise LeverError("timeout")
+        raise InjectorError("timeout")
 
     monkeypatch.setattr(PythonSystem, "remove_member", fail)
     faults = [{"kind": "remove:broker-a-1", "at": "2s"}, {"kind": "remove:broker-a-2", "at": "4s"}]

@@ -20,7 +20,7 @@ from lab.systems.interface.contract import Views
 from lab.systems.rocketmq.calls import NodeStatus, RaftView
 from lab.systems.rocketmq.views import view_of
 from nemesis.fault import HalfDoneError
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 GROUP = Group("broker-a", ("broker-a-0", "broker-a-1", "broker-a-2"), ("broker-a-3",))
 
@@ -106,7 +106,7 @@ class FakeCalls:
         if self.refusals:
             self.refusals -= 1
             self.meanwhile()
-            raise LeverError(f"refused: {call_text}")
+            raise InjectorError(f"refused: {call_text}")
         self.cluster.done.append(call_text)
         return call_text
 
@@ -123,14 +123,14 @@ def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(members, "LEADER_S", 0.01)
 
 
-def levers(cluster: FakeCluster, calls: FakeCalls) -> Members:
+def injectors(cluster: FakeCluster, calls: FakeCalls) -> Members:
     return Members(cast(RunningCluster, cluster), cluster.roles, cast(SendGuarantees, cluster), calls)
 
 
 def test_a_spare_is_started_and_added_by_the_leader() -> None:
     """With the configuration that it gets now; and it is no spare any more."""
     cluster = FakeCluster()
-    group = levers(cluster, FakeCalls(cluster))
+    group = injectors(cluster, FakeCalls(cluster))
 
     async def story() -> None:
         assert await group.spare("broker-a") == "broker-a-3"
@@ -144,7 +144,7 @@ def test_a_spare_is_started_and_added_by_the_leader() -> None:
 def test_a_removed_node_is_stopped_and_promises_shrink_before_it_leaves() -> None:
     """No answer may be taken for stronger than the smaller group makes it."""
     cluster = FakeCluster()
-    group = levers(cluster, FakeCalls(cluster))
+    group = injectors(cluster, FakeCalls(cluster))
     assert asyncio.run(group.leave("broker-a-2")) == "broker-a-0 removes broker-a-2; stopped broker-a-2"
     assert cluster.done == ["weaken broker-a to 2", "broker-a-0 removes broker-a-2"]
     assert cluster.roles.left == ["broker-a-2"]
@@ -154,7 +154,7 @@ def test_replacing_a_node_whose_disk_is_lost_weakens_no_promise_of_a_group_of_th
     """It votes until it is removed: of three voters two are left, and both hold what is acknowledged from then on."""
     cluster = FakeCluster()
     cluster.states["broker-a-2"] = NodeState.DESTROYED
-    group = levers(cluster, FakeCalls(cluster))
+    group = injectors(cluster, FakeCalls(cluster))
 
     async def story() -> None:
         await group.replace("broker-a-2", "broker-a-3")
@@ -177,11 +177,11 @@ def test_a_removal_that_failed_may_have_been_done() -> None:
     """The next one is weakened as if it had been."""
     cluster = FakeCluster()
     cluster.statuses = {node: replace(status, master=False) for node, status in cluster.statuses.items()}
-    group = levers(cluster, FakeCalls(cluster))
+    group = injectors(cluster, FakeCalls(cluster))
 
     async def story() -> None:
         for node in ("broker-a-2", "broker-a-1"):
-            with pytest.raises(LeverError):
+            with pytest.raises(InjectorError):
                 await group.leave(node)
 
     asyncio.run(story())
@@ -193,7 +193,8 @@ def test_of_two_that_call_themselves_leader_the_newer_term_is_asked() -> None:
     cluster = FakeCluster()
     cluster.statuses["broker-a-1"] = member("broker-a-1", leads=True, term=4)
     assert (
-        asyncio.run(levers(cluster, FakeCalls(cluster)).transfer("broker-a-2")) == "broker-a-1 hands over to broker-a-2"
+        asyncio.run(injectors(cluster, FakeCalls(cluster)).transfer("broker-a-2"))
+        == "broker-a-1 hands over to broker-a-2"
     )
 
 
@@ -207,7 +208,7 @@ def test_a_refused_call_is_repeated_at_the_next_leader() -> None:
         cluster.statuses["broker-a-1"] = member("broker-a-1", leads=True, term=4)
 
     calls.meanwhile = deposed
-    assert asyncio.run(levers(cluster, calls).transfer("broker-a-2")) == "broker-a-1 hands over to broker-a-2"
+    assert asyncio.run(injectors(cluster, calls).transfer("broker-a-2")) == "broker-a-1 hands over to broker-a-2"
 
 
 def test_what_was_done_before_the_refusal_is_not_asked_for_again() -> None:
@@ -220,7 +221,7 @@ def test_what_was_done_before_the_refusal_is_not_asked_for_again() -> None:
         cluster.statuses["broker-a-0"] = member("broker-a-0", leads=True, voters=remaining)
 
     calls.meanwhile = left
-    assert "reports that the change is made" in asyncio.run(levers(cluster, calls).leave("broker-a-2"))
+    assert "reports that the change is made" in asyncio.run(injectors(cluster, calls).leave("broker-a-2"))
 
 
 def test_a_call_that_used_up_the_time_counts_only_if_it_took_effect(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -228,15 +229,15 @@ def test_a_call_that_used_up_the_time_counts_only_if_it_took_effect(monkeypatch:
     monkeypatch.setattr(members, "LEADER_S", 0.0)
     cluster = FakeCluster()
     calls = FakeCalls(cluster, refusals=1)
-    with pytest.raises(LeverError, match="refused: broker-a-0 hands over"):
-        asyncio.run(levers(cluster, calls).transfer("broker-a-2"))
+    with pytest.raises(InjectorError, match="refused: broker-a-0 hands over"):
+        asyncio.run(injectors(cluster, calls).transfer("broker-a-2"))
 
     def handed_over() -> None:
         cluster.statuses["broker-a-2"] = member("broker-a-2", leads=True, term=4)
 
     calls.refusals = 1
     calls.meanwhile = handed_over
-    assert "reports that the change is made" in asyncio.run(levers(cluster, calls).transfer("broker-a-2"))
+    assert "reports that the change is made" in asyncio.run(injectors(cluster, calls).transfer("broker-a-2"))
     assert cluster.done == []
 
 
@@ -245,15 +246,15 @@ def test_without_a_leader_patience_ends() -> None:
     """With words that say what is missing."""
     cluster = FakeCluster()
     cluster.statuses = {node: replace(status, master=False) for node, status in cluster.statuses.items()}
-    with pytest.raises(LeverError, match="broker-a has no leader"):
-        asyncio.run(levers(cluster, FakeCalls(cluster)).transfer("broker-a-1"))
+    with pytest.raises(InjectorError, match="broker-a has no leader"):
+        asyncio.run(injectors(cluster, FakeCalls(cluster)).transfer("broker-a-1"))
 
 
 def test_configurations_are_the_words_of_those_that_run() -> None:
     """Dead nodes say nothing."""
     cluster = FakeCluster()
     cluster.states["broker-a-1"] = NodeState.DEAD
-    configurations = asyncio.run(levers(cluster, FakeCalls(cluster)).configurations("broker-a"))
+    configurations = asyncio.run(injectors(cluster, FakeCalls(cluster)).configurations("broker-a"))
     assert set(configurations) == {"broker-a-0", "broker-a-2"}
     assert configurations["broker-a-0"].voters == frozenset(GROUP.nodes)
 
@@ -261,7 +262,7 @@ def test_configurations_are_the_words_of_those_that_run() -> None:
 def test_a_node_that_was_taken_out_and_goes_on_has_no_say() -> None:
     """It may never have heard of it; what the others report decides whether a later change is so."""
     cluster = FakeCluster()
-    group = levers(cluster, FakeCalls(cluster))
+    group = injectors(cluster, FakeCalls(cluster))
     asyncio.run(group.leave("broker-a-2", stop=False))
     assert cluster.states["broker-a-2"] is NodeState.RUNNING
     assert list(asyncio.run(group.configurations("broker-a"))) == ["broker-a-0", "broker-a-1"]
@@ -272,10 +273,10 @@ def test_a_node_that_was_taken_out_and_goes_on_has_no_say() -> None:
 def test_a_new_leader_is_asked_first_and_then_whoever_leads() -> None:
     """It need not serve yet; if it refuses, the change is still wanted."""
     cluster = FakeCluster()
-    asyncio.run(levers(cluster, FakeCalls(cluster)).leave("broker-a-2", by="broker-a-1"))
+    asyncio.run(injectors(cluster, FakeCalls(cluster)).leave("broker-a-2", by="broker-a-1"))
     assert "broker-a-1 removes broker-a-2" in cluster.done
     cluster = FakeCluster()
-    asyncio.run(levers(cluster, FakeCalls(cluster, refusals=1)).leave("broker-a-2", by="broker-a-1"))
+    asyncio.run(injectors(cluster, FakeCalls(cluster, refusals=1)).leave("broker-a-2", by="broker-a-1"))
     assert "broker-a-0 removes broker-a-2" in cluster.done
 
 
@@ -283,7 +284,7 @@ def test_a_failed_addition_says_that_the_node_was_started_and_who_was_asked(monk
     monkeypatch.setattr(members, "LEADER_S", 0.0)
     cluster = FakeCluster()
     with pytest.raises(HalfDoneError) as failure:
-        asyncio.run(levers(cluster, FakeCalls(cluster, refusals=1)).join("broker-a-3"))
+        asyncio.run(injectors(cluster, FakeCalls(cluster, refusals=1)).join("broker-a-3"))
     assert failure.value.targets == ("broker-a-3",)
     started, asked, _ = failure.value.steps
     assert started == "started broker-a-3"

@@ -19,7 +19,7 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.contract import Abilities, Membership
 from lab.systems.interface.words import Words
-from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts
+from nemesis.world import InjectorError, NodeState, PortState, ProofTimeouts
 
 GROUP = Group("broker-a", ("broker-a-0", "broker-a-1", "broker-a-2"), ("broker-a-3", "broker-a-4"))
 
@@ -68,7 +68,7 @@ class Elected:
     async def replace(self, lost: str, spare: str) -> Sequence[str]:
         self.calls.append((lost, spare))
         if len(self.calls) <= self.refusals:
-            raise LeverError("broker-a has no leader")
+            raise InjectorError("broker-a has no leader")
         return [f"{spare} for {lost}"]
 
 

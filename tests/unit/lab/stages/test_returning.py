@@ -7,7 +7,7 @@ import pytest
 from lab.plan.plan import AS_IT_WAS, ClusterTable
 from lab.plan.topology import BROKER_PORT
 from lab.systems.rocketmq.calls import Assigned
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 from tests.unit.lab.stages.operators import operator_of
 
 
@@ -35,7 +35,7 @@ def test_a_switch_that_fails_leaves_everybody_as_they_were() -> None:
     operator, _, system = operator_of(ClusterTable(promote_by="switch"), NodeState.RUNNING)
     before = dict(system.parts)
     system.switches = False
-    with pytest.raises(LeverError, match="is behind"):
+    with pytest.raises(InjectorError, match="is behind"):
         asyncio.run(operator.promote("broker-a-1"))
     assert (system.parts, system.files) == (before, {})
     system.switches = True

@@ -28,7 +28,7 @@ from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.system_files.changes import names_version
 from lab.version import VERSION
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.levers.operator_levers import Change, Handover
+from nemesis.injectors.operator_injectors import Change, Handover
 from tests.live import versioned_system
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.partitioned import PartitionedStory
@@ -113,7 +113,7 @@ def test_a_setting_that_does_not_arrive_is_not_proven(tmp_path, monkeypatch):
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("flaw", ["no-kill", "kill-unasked", "no-start"])
-def test_a_lever_that_does_not_do_its_work_makes_a_roll_unknown(tmp_path, flaw):
+def test_an_injector_that_does_not_do_its_work_makes_a_roll_unknown(tmp_path, flaw):
     verdict, history = rolled(tmp_path, {"kind": "roll:brokers", "at": "2s"}, lever_flaws=[flaw])
     assert verdict.valid.word == "unknown", verdict.why
     assert [(roll.is_complete, len(roll.steps)) for roll in rolls(history)] == [(False, 1)]

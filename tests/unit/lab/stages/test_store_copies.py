@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from lab.plan.plan import COPIED, ClusterTable
 from lab.systems.rocketmq.store_copies import copy_store
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 from nodes.replication.master_slave.epoch_history import EpochHistory
 from nodes.store.disk import RealDisk
 from tests.unit.lab.stages.operators import operator_of
@@ -125,7 +125,7 @@ def test_reconfiguring_restarts_only_a_replaced_master_that_still_runs(tmp_path)
 def test_a_master_that_returns_before_the_copy_fails_the_promotion(tmp_path):
     promotion, cluster = pair(tmp_path, NodeState.DEAD)
     cluster.supervisor.terminate = lambda node, grace_s: cluster.supervisor.start(OLD)
-    with pytest.raises(LeverError, match="returned before"):
+    with pytest.raises(InjectorError, match="returned before"):
         asyncio.run(promotion.promote(cluster, NEW, lambda: None))
 
 

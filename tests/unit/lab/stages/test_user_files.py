@@ -18,7 +18,7 @@ from lab.stages.extensions.loading import UserFile, files_of
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.journaling.run_recording import with_copied_system_file
 from lab.stages.results.settings import stored_plan
-from nemesis.levers.custom_levers import UserFaults
+from nemesis.injectors.custom_injectors import UserFaults
 from tests.transcripts import save_files
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run

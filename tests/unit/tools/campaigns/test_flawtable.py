@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from lab.cli.run_and_judge import planted
 from lab.load.workloads.flaws import ClientFlaw
 from lab.stages.checking.checked_plan import refuse_mistakes
-from nemesis.flaws import LeverFlaw
+from nemesis.flaws import InjectorFlaw
 from nodes.flaws import Flaw
 from tools.campaigns.flawtable import main, read_flaws
 
@@ -36,7 +36,7 @@ def test_a_row_names_a_flaw_and_a_possible_run(row: object) -> None:
     from checkers.judging.judgement import CHECKERS
 
     assert isinstance(row, type(ROWS[0]))
-    assert row.name in {*Flaw, *LeverFlaw, *ClientFlaw}
+    assert row.name in {*Flaw, *InjectorFlaw, *ClientFlaw}
     assert {finding.split()[0] for finding in row.findings} <= {checker.name for checker in CHECKERS}
     for flawed in (True, False):
         plan = row.plan(1, flawed=flawed)

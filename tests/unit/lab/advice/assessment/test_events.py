@@ -12,8 +12,8 @@ from lab.advice.events.catalogue import CATALOGUE, EVENTS, events_of
 from lab.advice.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.stages.operations.restarts import NodeRestarts
 from lab.stages.results.outcome import read_outcome
-from nemesis.levers.operator_levers import Handover
-from nemesis.world import LeverError
+from nemesis.injectors.operator_injectors import Handover
+from nemesis.world import InjectorError
 from tests.simulated import SMALL, simulate
 from tests.typed_commands import typed
 from tests.unit.lab.advice.assessment.sample_rows import EVENT, gap_of
@@ -76,7 +76,7 @@ def test_the_help_has_every_event():
 @pytest.mark.parametrize("handover", [Handover.DONE, Handover.FAILED])
 def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover, tmp_path, monkeypatch):
     async def refuse(*_):
-        raise LeverError("refused")
+        raise InjectorError("refused")
 
     if handover is Handover.FAILED:
         monkeypatch.setattr(NodeRestarts, "hand_over", refuse)

@@ -20,7 +20,7 @@ from lab.advice.events.forecasts import forecast_of
 from lab.advice.findings.forecast import Loss, Service
 from lab.stages.faults.disk_watch import DiskWatch
 from lab.stages.results.outcome import Outcome
-from nemesis.levers.disk_levers import DiskUse
+from nemesis.injectors.disk_injectors import DiskUse
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport
 from tests.assessments import made_row

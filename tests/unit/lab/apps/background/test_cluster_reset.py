@@ -13,7 +13,7 @@ from lab.apps.background.cluster import Cluster
 from lab.apps.background.request_handlers import ClusterReset
 from lab.errors import LabError, PlanError
 from lab.plan.planfile import build_plan
-from nemesis.world import LeverError, NodeState
+from nemesis.world import InjectorError, NodeState
 
 
 def emptied(leaders, state=NodeState.RUNNING):
@@ -43,9 +43,9 @@ def test_a_group_that_elects_is_waited_for():
 
 def test_a_cluster_that_does_not_serve_is_not_emptied(monkeypatch):
     monkeypatch.setattr(request_handlers, "LED_S", 0)
-    with pytest.raises(LeverError, match="has no master"):
+    with pytest.raises(InjectorError, match="has no master"):
         emptied([LED, ELECTS])
-    with pytest.raises(LeverError, match="a does not run"):
+    with pytest.raises(InjectorError, match="a does not run"):
         emptied([LED], NodeState.DEAD)
 
 

@@ -9,7 +9,7 @@ from checkers.results.reasons import SentenceKind
 from checkers.results.summary import RecoveryState
 from lab.apps.background.trial import Application, checked_trial
 from lab.errors import PlanError
-from lab.load.workers.levers import WorkerProducers
+from lab.load.workers.injectors import WorkerProducers
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.schedules.search_plans import narrowed
 from lab.stages.checking.checked_plan import NOWHERE

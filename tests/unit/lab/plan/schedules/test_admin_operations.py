@@ -29,7 +29,7 @@ from lab.systems import envelope_of, product_of
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.system_files import programs
 from nemesis.catalogue import kind_of
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from tests.simulated import SMALL, simulate
 
 WITH_STORE = "promotion-and-return-with-store"
@@ -233,7 +233,7 @@ def test_a_loss_after_a_promotion_that_the_lab_could_not_make_is_no_finding(monk
 
     async def promote_once(self, node):
         if calls:
-            raise LeverError("no answer")
+            raise InjectorError("no answer")
         calls.append(node)
         return await promote(self, node)
 
@@ -251,7 +251,7 @@ def test_a_removal_is_finished_although_the_cluster_refuses_it_for_the_time_of_a
     async def remove_late(self, leader, node):
         asked_s.append(asyncio.get_running_loop().time())
         if asked_s[-1] - asked_s[0] < 12:
-            raise LeverError("timeout")
+            raise InjectorError("timeout")
         return await remove(self, leader, node)
 
     monkeypatch.setattr(PythonSystem, "remove_member", remove_late)

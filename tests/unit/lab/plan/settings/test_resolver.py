@@ -20,7 +20,7 @@ from lab.stages.checking.options import RunOptions
 from lab.stages.journaling.meta_event import meta_value
 from lab.stages.preview import checked_preview
 from lab.systems.registry import product_of
-from nemesis.levers.operator_levers import Change
+from nemesis.injectors.operator_injectors import Change
 from tests.unit.lab.file_clusters import checked, with_cluster
 
 DECLARING = {

@@ -29,7 +29,7 @@ from lab.systems.rocketmq.plan_checks.releases import check_controlled
 from lab.systems.rocketmq.send_ok import in_sync_guarantee
 from lab.systems.rocketmq.setting_values import values_of, with_defaults
 from lab.systems.rocketmq.views import view_of
-from nemesis.world import LeverError
+from nemesis.world import InjectorError
 from nodes.remoting.command import Command, request
 from tests.unit.nodes.failover_support import VirtualLoop
 
@@ -197,10 +197,10 @@ def test_the_controller_that_leads_is_asked_to_appoint_a_slave_by_its_id(replica
     assert description == "the controller in namesrv-2 appointed broker-a-1, which is its id 2"
     replica.appoints = request(2012)
     replica.appoints.remark = "Failed to elect a new master"
-    with pytest.raises(LeverError, match="does not appoint broker-a-1: Failed to elect a new master"):
+    with pytest.raises(InjectorError, match="does not appoint broker-a-1: Failed to elect a new master"):
         asyncio.run(replica.hand_over(NODES[0], NODES[1]))
     replica.told = {NODES[1]: [epochs((1, 0), broker_id=0)]}
-    with pytest.raises(LeverError, match="broker-a-1 does not answer as a slave"):
+    with pytest.raises(InjectorError, match="broker-a-1 does not answer as a slave"):
         asyncio.run(replica.hand_over(NODES[0], NODES[1]))
     assert len(replica.wishes) == 2
 

@@ -41,8 +41,8 @@ from lab.systems.system_files.api import NotStored
 from lab.systems.system_files.load_clients.clients import FileProcess, numbered
 from lab.systems.system_files.node_calls import CALLS_MAX
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.levers.disk_levers import LOOK, SYNCED
-from nemesis.world import LeverError
+from nemesis.injectors.disk_injectors import LOOK, SYNCED
+from nemesis.world import InjectorError
 from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY, checked
 from tests.unit.lab.worker_contexts import worker_context
 
@@ -442,7 +442,7 @@ def test_optional_methods_are_called_with_leader_and_node(tmp_path):
     described = system(tmp_path, "def client", f"{method}def client")
     asyncio.run(described.add_member("broker-a-1", "broker-a-3"))
     assert described.file.system.calls == [("broker-a-1", "192.0.2.3", "lab")]
-    with pytest.raises(LeverError, match="no method remove_member"):
+    with pytest.raises(InjectorError, match="no method remove_member"):
         asyncio.run(described.remove_member("broker-a-1", "broker-a-3"))
 
 

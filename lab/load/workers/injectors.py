@@ -13,7 +13,7 @@ from lab.load.workloads.client_process import Tally
 from lab.plan.plan import GRPC, Plan
 from lab.recording.journal import Journal
 from lab.recording.killed_journal import end_as_unknown, read_remains
-from nemesis.world import LeverError, NodeState, PortState, Processes
+from nemesis.world import InjectorError, NodeState, PortState, Processes
 
 SIGNAL_S: Final = 20.0
 """How long a signal may take to end or stop a worker on a busy machine."""
@@ -40,7 +40,7 @@ class NodesAndWorkers:
         return (*self._nodes.nodes(), *self._incarnations)
 
     def state(self, node: str) -> NodeState:
-        """Return the state that the levers have left."""
+        """Return the state that the injectors have left."""
         return self._pool.state(node) if node in self._incarnations else self._nodes.state(node)
 
     def pid(self, node: str) -> int | None:
@@ -70,7 +70,7 @@ class NodesAndWorkers:
         """Return whether a node's store is missing."""
         return await self._nodes.store_gone(node)
 
-    # --- levers
+    # --- injectors
 
     async def kill(self, node: str, fault_id: str) -> str:
         """Kill it. The open operations of a worker get an unknown outcome."""
@@ -82,7 +82,7 @@ class NodesAndWorkers:
             self._pool.expect_end(node)
             process.kill()
             if not await _becomes_true(process.is_gone):
-                raise LeverError(f"{node} pid {process.pid} did not end within {SIGNAL_S:g} s after SIGKILL")
+                raise InjectorError(f"{node} pid {process.pid} did not end within {SIGNAL_S:g} s after SIGKILL")
             count = await self._complete_journal(self._pool.specs[node], fault_id)
         return f"SIGKILL {node} pid {process.pid} with {count} open operation{'' if count == 1 else 's'}"
 
@@ -93,7 +93,7 @@ class NodesAndWorkers:
         async with self._locks[node]:
             self._require(node, NodeState.DEAD)
             if not self._pool.processes[node].is_gone():
-                raise LeverError(f"the killed worker on {node} has not ended")
+                raise InjectorError(f"the killed worker on {node} has not ended")
             tally = Tally()
             if last := self._pool.progress.get(node):
                 tally = Tally(last.ok, last.fail, last.info, last.weak, last.polled, last.skipped, last.first_ack_ns)
@@ -104,7 +104,7 @@ class NodesAndWorkers:
             try:
                 await self._pool.start_again(node, Restart(self._first_processes[node], tally))
             except (OSError, EOFError) as error:
-                raise LeverError(f"{node} could not be started again: {error!r}") from None
+                raise InjectorError(f"{node} could not be started again: {error!r}") from None
             self._incarnations[node] += 1
         return f"started {node} again (pid {self.pid(node)})"
 
@@ -137,7 +137,7 @@ class NodesAndWorkers:
 
     def _require(self, host: str, *states: NodeState) -> None:
         if (state := self._pool.state(host)) not in states:
-            raise LeverError(f"{host} is {state.value}")
+            raise InjectorError(f"{host} is {state.value}")
 
     async def _complete_journal(self, spec: WorkerSpec, fault_id: str) -> int:
         """End the open operations of a killed worker in its journal; return their number."""

@@ -1,4 +1,5 @@
-"""Every lever on real wires and processes: it hits exactly what it should, heals, and its proof catches its no-op."""
+"""Every injector on real wires and processes: it hits exactly what it should, heals, and its proof catches its
+no-op."""
 
 import asyncio
 import os
@@ -22,9 +23,9 @@ from lab.hosts.networking.network import LabNetwork, LeverName
 from lab.infrastructure import NodeNotReadyError
 from nemesis.catalogue import parse
 from nemesis.fault import FaultRun, Verified
-from nemesis.flaws import LeverFlaw, with_flawed_levers
-from nemesis.network.iptables import IptablesLever
-from nemesis.world import LeverError, NodeState, PortState, ProofTimeouts, World
+from nemesis.flaws import InjectorFlaw, with_flawed_injectors
+from nemesis.network.iptables import IptablesInjector
+from nemesis.world import InjectorError, NodeState, PortState, ProofTimeouts, World
 from tests.live.conftest import NAMES, PING, READY_S, Cluster
 from tests.live.fixed_roles import FixedRoles, in_sessions
 
@@ -109,14 +110,16 @@ def test_overlapping_partitions_heal_independently(with_cluster: Play, lever: Le
 @pytest.mark.partition
 @pytest.mark.flaws
 @pytest.mark.parametrize("lever", [LeverName.NFT, pytest.param(LeverName.IPTABLES, marks=pytest.mark.live("iptables"))])
-@pytest.mark.parametrize("flaw", [LeverFlaw.NO_CUT, LeverFlaw.HALF_CUT, LeverFlaw.NO_RESTORE, LeverFlaw.HALF_RESTORE])
-def test_a_cut_that_lies_is_caught_on_real_wires(with_cluster: Play, flaw: LeverFlaw, lever: LeverName) -> None:
+@pytest.mark.parametrize(
+    "flaw", [InjectorFlaw.NO_CUT, InjectorFlaw.HALF_CUT, InjectorFlaw.NO_RESTORE, InjectorFlaw.HALF_RESTORE]
+)
+def test_a_cut_that_lies_is_caught_on_real_wires(with_cluster: Play, flaw: InjectorFlaw, lever: LeverName) -> None:
     async def story(cluster: Cluster) -> None:
-        around = with_flawed_levers(world(cluster, SHORT), (flaw,))
+        around = with_flawed_injectors(world(cluster, SHORT), (flaw,))
         fault_run = FaultRun("f1", parse("partition:isolate-master").fault(), around)
         injected = await fault_run.inject()
         healed = await fault_run.heal()
-        lies_at_once = flaw in (LeverFlaw.NO_CUT, LeverFlaw.HALF_CUT)
+        lies_at_once = flaw in (InjectorFlaw.NO_CUT, InjectorFlaw.HALF_CUT)
         assert injected.verified is (Verified.FALSE if lies_at_once else Verified.TRUE), injected.evidence
         assert healed.verified is (Verified.TRUE if lies_at_once else Verified.FALSE), healed.evidence
 
@@ -170,20 +173,20 @@ def test_each_change_that_can_lose_or_pass_packets_is_noticed(hosts: Hosts, comm
 
 @pytest.mark.live("iptables")
 def test_an_iptables_rule_that_somebody_deleted_is_reported_and_the_rest_heals(hosts: Hosts) -> None:
-    lever = IptablesLever(hosts)
+    injector = IptablesInjector(hosts)
     pairs = [(hosts.address("node-1"), hosts.address(name)) for name in ("node-2", "node-3")]
-    done = lever.apply(pairs)
+    done = injector.apply(pairs)
     assert done.startswith(f"node-2: iptables -w -A INPUT -s {hosts.address('node-1')} -j DROP; node-3: ")
-    assert lever.apply(pairs) == "no rule to change"
+    assert injector.apply(pairs) == "no rule to change"
     subprocess.run(hosts.exec_argv("node-2", ["iptables", "-w", "-F", "INPUT"]), check=True, timeout=READY_S)
-    with pytest.raises(LeverError, match="node-2: iptables -w -D"):
-        lever.apply([])
+    with pytest.raises(InjectorError, match="node-2: iptables -w -D"):
+        injector.apply([])
     listing = subprocess.run(
         hosts.exec_argv("node-3", ["iptables", "-w", "-S", "INPUT"]), capture_output=True, text=True, timeout=READY_S
     )
     assert listing.stdout.splitlines() == ["-P INPUT ACCEPT"]
-    with pytest.raises(LeverError, match="no host has the address"):
-        lever.apply([("10.77.0.1", "192.0.2.1")])
+    with pytest.raises(InjectorError, match="no host has the address"):
+        injector.apply([("10.77.0.1", "192.0.2.1")])
 
 
 def test_nodes_are_not_disturbed_by_probes(with_cluster: Play) -> None:
@@ -237,23 +240,23 @@ def test_a_fault_of_processes_is_proven_and_heals(with_cluster: Play, spec: str,
 @pytest.mark.parametrize(
     ("spec", "flaw", "verified"),
     [
-        ("kill:master", LeverFlaw.NO_KILL, (Verified.FALSE, Verified.FALSE)),  # healing finds it running already
-        ("kill:master", LeverFlaw.NO_START, (Verified.TRUE, Verified.FALSE)),
-        ("kill:master,signal=TERM", LeverFlaw.KILL_UNASKED, (Verified.FALSE, Verified.TRUE)),
-        ("destroy:master", LeverFlaw.NO_DESTROY, (Verified.FALSE, Verified.FALSE)),
-        ("destroy:master", LeverFlaw.KILL_WITHOUT_DESTROY, (Verified.FALSE, Verified.FALSE)),
-        ("pause:master", LeverFlaw.NO_PAUSE, (Verified.FALSE, Verified.TRUE)),  # it goes on, as it should
-        ("pause:master", LeverFlaw.NO_RESUME, (Verified.TRUE, Verified.FALSE)),
+        ("kill:master", InjectorFlaw.NO_KILL, (Verified.FALSE, Verified.FALSE)),  # healing finds it running already
+        ("kill:master", InjectorFlaw.NO_START, (Verified.TRUE, Verified.FALSE)),
+        ("kill:master,signal=TERM", InjectorFlaw.KILL_UNASKED, (Verified.FALSE, Verified.TRUE)),
+        ("destroy:master", InjectorFlaw.NO_DESTROY, (Verified.FALSE, Verified.FALSE)),
+        ("destroy:master", InjectorFlaw.KILL_WITHOUT_DESTROY, (Verified.FALSE, Verified.FALSE)),
+        ("pause:master", InjectorFlaw.NO_PAUSE, (Verified.FALSE, Verified.TRUE)),  # it goes on, as it should
+        ("pause:master", InjectorFlaw.NO_RESUME, (Verified.TRUE, Verified.FALSE)),
     ],
 )
-def test_a_lever_of_processes_that_lies_is_caught(
-    with_cluster: Play, spec: str, flaw: LeverFlaw, verified: tuple[Verified, Verified], use_cgroups: bool
+def test_an_injector_of_processes_that_lies_is_caught(
+    with_cluster: Play, spec: str, flaw: InjectorFlaw, verified: tuple[Verified, Verified], use_cgroups: bool
 ) -> None:
     async def story(cluster: Cluster) -> None:
         await cluster.start(*NODES)
         injected, healed = (LONG if half is Verified.TRUE else SHORT for half in verified)
         patience = replace(healed, silent_s=injected.silent_s, refuse_s=injected.refuse_s)
-        fault_run = FaultRun("f1", parse(spec).fault(), with_flawed_levers(world(cluster, patience), (flaw,)))
+        fault_run = FaultRun("f1", parse(spec).fault(), with_flawed_injectors(world(cluster, patience), (flaw,)))
         records = (await fault_run.inject(), await fault_run.heal())
         assert tuple(record.verified for record in records) == verified, [record.evidence for record in records]
 
@@ -304,7 +307,7 @@ def test_faults_that_end_at_once_look_at_the_rules_at_once(with_cluster: Play) -
     with_cluster(story)
 
 
-def test_levers_and_proofs_work_on_uvloop_too(with_cluster: Play) -> None:
+def test_injectors_and_proofs_work_on_uvloop_too(with_cluster: Play) -> None:
     import uvloop
 
     async def story(cluster: Cluster) -> None:
@@ -327,7 +330,7 @@ def test_an_exit_that_nobody_asked_for_is_unexpected(with_cluster: Play) -> None
         os.kill(pid, signal.SIGTERM)
         exit_ = await cluster.supervisor.wait_exit("node-1", READY_S)
         assert (exit_.expected, exit_.fault, exit_.signal, exit_.incarnation) == (False, None, "SIGTERM", 1)
-        with pytest.raises(LeverError, match="node-1 is not running"):
+        with pytest.raises(InjectorError, match="node-1 is not running"):
             await cluster.supervisor.kill("node-1", "f1")
 
     with_cluster(story)

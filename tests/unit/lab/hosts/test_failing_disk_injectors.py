@@ -15,7 +15,7 @@ from lab.hosts.failing.disk_faults import NO_SYNC, DiskFaults
 from lab.hosts.failing.fuse_mount import FuseMount
 from lab.hosts.storage.disks import DiskError
 from nemesis.resources.disk import DiskBehaviour
-from nemesis.world import DiskFailure, DiskProbe, LeverError
+from nemesis.world import DiskFailure, DiskProbe, InjectorError
 
 PATIENT_S = 30.0
 
@@ -120,7 +120,7 @@ def test_a_disk_stays_full_until_the_last_such_fault_ends(failing, tmp_path):
 
 def test_the_machine_is_not_filled_while_a_power_cut_has_unmounted_the_disk(failing, tmp_path):
     (tmp_path / "disk" / "store").rmdir()  # an empty mount point is left, on the machine's own disk
-    with pytest.raises(LeverError, match="cannot be filled"):
+    with pytest.raises(InjectorError, match="cannot be filled"):
         asyncio.run(failing.trouble("node", "f1", DiskFailure.FULL, 0.0))
     assert os.listdir(tmp_path / "disk") == []
 
@@ -137,7 +137,7 @@ def test_a_filler_that_cannot_be_removed_is_a_refused_healing(failing, monkeypat
     asyncio.run(failing.trouble("node", "f1", DiskFailure.FULL, 0.0))
     with monkeypatch.context() as patch:
         patch.setattr(Path, "unlink", fail(errno.EIO))
-        with pytest.raises(LeverError, match="stays full"):
+        with pytest.raises(InjectorError, match="stays full"):
             asyncio.run(failing.mend("node", "f1"))
 
 
@@ -163,7 +163,7 @@ def test_a_probe_proves_only_the_failure_that_it_met(call, code, proven, failing
 
 
 def test_a_disk_with_fuse_is_not_filled_as_one_without(failing, tmp_path):
-    with pytest.raises(LeverError, match="mounted with FUSE"):
+    with pytest.raises(InjectorError, match="mounted with FUSE"):
         asyncio.run(failing.trouble("node", "f1", DiskFailure.FULL_NO_FUSE, 0.0))
     assert os.listdir(tmp_path / "disk") == ["store"]
 

@@ -1,4 +1,4 @@
-"""The levers of an operator's planned steps: restarts, deployments of consumers, and changes of topics.
+"""The injectors of an operator's planned steps: restarts, deployments of consumers, and changes of topics.
 
 What a planned restart needs of a cluster beyond its processes: other versions and settings, and its health.
 """
@@ -53,7 +53,7 @@ class Handover(StrEnum):
 
 
 class Restarts(Protocol):
-    """An operator's means for restarts. Levers raise LeverError."""
+    """An operator's means for restarts. Injectors raise InjectorError."""
 
     @property
     def down_s(self) -> float:
@@ -78,7 +78,7 @@ class Restarts(Protocol):
         ...
 
     async def reported(self, node: str, change: Change) -> Reported:
-        """Ask a restarted node for the version and settings in `change`. Raises LeverError if it does not answer."""
+        """Ask a restarted node for the version and settings in `change`. Raises InjectorError if it does not answer."""
         ...
 
     def why_unsupported(self, version: str, next_version: str) -> str:
@@ -287,7 +287,7 @@ class TopicRequest:
 
 
 class TopicAdmin(Protocol):
-    """An operator's access to the topics of a cluster. Its methods raise LeverError."""
+    """An operator's access to the topics of a cluster. Its methods raise InjectorError."""
 
     lock: asyncio.Lock
     """Held during a whole step, so that no later change hides this one before it is read back."""

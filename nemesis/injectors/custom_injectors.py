@@ -1,6 +1,6 @@
-"""The levers that run what a user has written: commands, and the code of faults.
+"""The injectors that run what a user has written: commands, and the code of faults.
 
-An operator's command and its result, and the lever that runs it.
+An operator's command and its result, and the injector that runs it.
 """
 
 from dataclasses import dataclass
@@ -62,7 +62,7 @@ class Commands(Protocol):
 
     async def run(self, step_id: str, command: Command, target_node: str) -> CommandResult:
         """Run a command until it ends or its time is over. ``target_node`` is empty if the step has no target. Raises
-        LeverError if it cannot be started."""
+        InjectorError if it cannot be started."""
         ...
 
 
@@ -82,11 +82,12 @@ class TopicWatch(Protocol):
         ...
 
 
-# --- The lever that runs the code of users' own faults.
+# --- The injector that runs the code of users' own faults.
 
 
 class FaultCode(Protocol):
-    """A user's fault on one node. Each method raises LeverError with the line at which the user's code has failed."""
+    """A user's fault on one node. Each method raises InjectorError with the line at which the user's code has
+    failed."""
 
     @property
     def may_exit(self) -> bool:
@@ -110,5 +111,5 @@ class UserFaults(Protocol):
     """The files with faults that a plan names."""
 
     def code_for(self, file_name: str, node: str) -> FaultCode:
-        """Return a new instance of a file's fault. Raises LeverError if `node` is no server."""
+        """Return a new instance of a file's fault. Raises InjectorError if `node` is no server."""
         ...

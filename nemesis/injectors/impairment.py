@@ -186,7 +186,7 @@ class _Expectation:
     """What probes must show. Each method yields a text for every measured figure that deviates."""
 
     intended: Impairment
-    previous: Impairment  # of the link if the lever had done nothing
+    previous: Impairment  # of the link if the injector had done nothing
     allows_worse_link: bool
 
     def deviations(self, probes: _Probes) -> list[str]:

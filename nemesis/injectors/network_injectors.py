@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from nemesis.levers.impairment import Impairment, ProbeResult
+from nemesis.injectors.impairment import Impairment, ProbeResult
 
 Pair = tuple[str, str]
 """An ordered pair of host names: packets from the first to the second."""
@@ -54,12 +54,12 @@ class Network(Protocol):
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
         """Lose every packet of these ordered pairs from now on, as one fault; return what was done, for the record.
 
-        A second call with the same ``fault_id`` replaces that fault's pairs. Raises LeverError.
+        A second call with the same ``fault_id`` replaces that fault's pairs. Raises InjectorError.
         """
         ...
 
     async def restore(self, fault_id: str) -> str:
-        """Reconnect the links that this fault has cut, unless another fault cuts them too. Raises LeverError."""
+        """Reconnect the links that this fault has cut, unless another fault cuts them too. Raises InjectorError."""
         ...
 
     async def matrix(self, expected_cut: frozenset[Pair]) -> Matrix:
@@ -85,12 +85,12 @@ class Links(Protocol):
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
         """Apply delay, loss etc. to each (source host, destination host) link in `lines`, and return a description.
 
-        It lasts until `mend` is called with the same `fault_id`. Raises LeverError.
+        It lasts until `mend` is called with the same `fault_id`. Raises InjectorError.
         """
         ...
 
     async def mend(self, fault_id: str) -> str:
-        """End the impairments of this fault; those of other faults stay. Raises LeverError."""
+        """End the impairments of this fault; those of other faults stay. Raises InjectorError."""
         ...
 
     async def cross(self, lines: Mapping[Pair, Impairment], question: Impairment) -> Mapping[Pair, ProbeResult]:
@@ -104,7 +104,7 @@ class Links(Protocol):
 class NetworkInterfaces(Protocol):
     """The network interfaces of hosts. The first one with a carrier is used; ``line`` is the number of one of them.
 
-    Levers raise LeverError."""
+    Injectors raise InjectorError."""
 
     def plugged(self, host: str) -> tuple[bool, ...]:
         """Return one flag for each network interface of the host: True if it has a link signal (carrier)."""
@@ -143,7 +143,7 @@ class HoldProbe(Protocol):
 
 
 class HeldConnections(Protocol):
-    """Drops the packets of the TCP connections that are open at one moment. Levers raise LeverError."""
+    """Drops the packets of the TCP connections that are open at one moment. Injectors raise InjectorError."""
 
     async def probe(self, fault_id: str, pair: Pair) -> HoldProbe | None:
         """Open a test connection between two hosts that only this fault will stall; None if it does not open."""
@@ -175,7 +175,7 @@ class HeldConnections(Protocol):
 
 
 class PortFilter(Protocol):
-    """Drops the packets of TCP connections to single ports. Levers raise LeverError."""
+    """Drops the packets of TCP connections to single ports. Injectors raise InjectorError."""
 
     async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
         """Block the connections from the first host of each pair to this port of the second; return what was done."""
@@ -195,7 +195,7 @@ class PortFilter(Protocol):
 
 
 class DatabasePorts(Protocol):
-    """The ports of this machine that users' programs reach through the lab. Its methods raise LeverError."""
+    """The ports of this machine that users' programs reach through the lab. Its methods raise InjectorError."""
 
     ports: tuple[int, ...]
     hosts: tuple[str, ...]  # on which the ports are offered

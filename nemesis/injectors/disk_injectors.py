@@ -63,7 +63,7 @@ class SyncHoldingDisks(Protocol):
     """`Disks` whose syncs can be held before a power cut."""
 
     async def hold_syncs(self, node: str) -> None:
-        """Block the fsyncs of the node's new writes, until its power cut or `disarm`. Raises LeverError."""
+        """Block the fsyncs of the node's new writes, until its power cut or `disarm`. Raises InjectorError."""
         ...
 
 
@@ -74,7 +74,7 @@ class Disks(Protocol):
         """Prepare a power cut: write two test files on the node's disk, and fsync only the first.
 
         `tail` says what the cut will leave of unsynced data. Unless that is nothing (`GONE`), no fsync succeeds from
-        now on, so that such data exists. Raises LeverError if the node has no disk of its own.
+        now on, so that such data exists. Raises InjectorError if the node has no disk of its own.
         """
         ...
 
@@ -85,8 +85,8 @@ class Disks(Protocol):
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """Simulate a power cut: stop the node and its disk at once, and return a description of that.
 
-        `tail` says what remains of unsynced data. The disk works again at the node's next start. Raises LeverError if
-        the node is not running.
+        `tail` says what remains of unsynced data. The disk works again at the node's next start. Raises InjectorError
+        if the node is not running.
         """
         ...
 
@@ -142,7 +142,8 @@ class DiskProbe:
 
 
 class FailingDisks(Protocol):
-    """Disks of single nodes that can be made to fail. Several faults of one disk add up. Levers raise LeverError."""
+    """Disks of single nodes that can be made to fail. Several faults of one disk add up. Injectors raise
+    InjectorError."""
 
     async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
         """Make the node's disk fail as `trouble` says, and return a description. `delay_s` is for slow fsyncs."""
@@ -176,7 +177,7 @@ class CountingDisks(Protocol):
 
 
 class Corruption(Protocol):
-    """Damage to single bits that nodes have stored. Levers raise LeverError."""
+    """Damage to single bits that nodes have stored. Injectors raise InjectorError."""
 
     async def corrupt(self, node: str, fault_id: str) -> str:
         """Flip one bit of a message that the node has synced; return what was done."""
