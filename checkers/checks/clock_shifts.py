@@ -1,12 +1,12 @@
 """Which faults of clocks can have changed the time at which a broker released a message?"""
 
-from checkers.checks.fault_excuses import hits_only_bystanders
+from checkers.checks.fault_exemptions import hits_only_bystanders
 from checkers.facts.facts import Facts
 from checkers.facts.faults.clock_errors import UNBOUNDED_NS, largest_clock_error_ns
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.fault_groups import groups_hit
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.text.formatting import joined
 
 
@@ -28,15 +28,15 @@ class ClockShifts:
             return active
         return [shift for shift in active if self._facts.group_of(queue) in groups_hit(history.meta, shift)]
 
-    def excuse(self, finding: str, send_row: int, received_ns: int, error_ns: int) -> Excuse | None:
-        """Return the excuse for a message that missed its time by `error_ns`; None if the shifts were too small."""
+    def exemption(self, finding: str, send_row: int, received_ns: int, error_ns: int) -> Exemption | None:
+        """Return the exemption for a message that missed its time by `error_ns`; None if the shifts were too small."""
         shifts = self.while_held(send_row, received_ns)
         shifted_ns = largest_clock_error_ns(shifts)
         if shifted_ns < error_ns:
             return None
         is_proven = shifted_ns < UNBOUNDED_NS and all(shift.is_injection_proven for shift in shifts)
-        return Excuse(
-            kind=ExcuseKind.CLOCK,
+        return Exemption(
+            kind=ExemptionKind.CLOCK,
             source=f"a wrong clock ({joined([shift.id for shift in shifts])})",
             harm=finding,
             evidence=tuple(index for shift in shifts for index in shift.ops) if is_proven else (),

@@ -15,7 +15,7 @@ from checkers.facts.faults.fault_risks import effective_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.calls import CALL, KEEP
 from checkers.results.call_results import MAX_FAULTS_NAMED, CallResult
-from checkers.results.excuses import ExcuseKind
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.reasons import Sentence, SentenceKind
 from checkers.results.risk import RiskGap, risk_sentences
 from checkers.results.verdict import Record, Validity, call_result_of
@@ -72,7 +72,7 @@ def _kept_keys_text(traits: ModelTraits, records: Sequence[Record]) -> str:
     """Return why kept keys have no part in the verdict; "" if they have."""
     if not traits.has_kept_keys:
         return "The workload has kept_keys = False, so a loss shows only in what its clients leave stored."
-    if any(excuse.kind is ExcuseKind.KEPT_KEY for record in records for excuse in record.excuses):
+    if any(exemption.kind is ExemptionKind.KEPT_KEY for record in records for exemption in record.excuses):
         return (
             "Keys that the lab wrote to keep until the end were gone or unreadable even without a fault, so they prove "
             "neither loss nor safety; kept_keys = False in the workload turns them off."

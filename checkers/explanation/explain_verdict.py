@@ -34,7 +34,7 @@ from checkers.explanation.remarks.declared_remarks import no_fault_text, nobody_
 from checkers.explanation.remarks.machine_remark import machine_sentence
 from checkers.explanation.remarks.run_remarks import restart_hazard_sentences
 from checkers.explanation.restart_explanations import (
-    excuse_texts,
+    exemption_texts,
     failure_texts,
     failures_found,
     lost_leader_sentences,
@@ -77,7 +77,7 @@ from checkers.results.reasons import (
     texts_of,
 )
 from checkers.results.summary import Cause, Way
-from checkers.results.verdict import Record, Severity, Validity, excuses_of, is_open, names_of_undecided
+from checkers.results.verdict import Record, Severity, Validity, exemptions_of, is_open, names_of_undecided
 from checkers.text.formatting import at, joined, listed, many, sentence
 from checkers.text.passwords import MASK
 lazy from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
@@ -134,7 +134,7 @@ def explain(
     ways = ways_of(facts, records, valid)
     result = [_result_text(facts, records, valid, unhandled.count)]
     about_starts = failure_texts(facts, failures)
-    about_starts[2:2] = excuse_texts(facts, records)
+    about_starts[2:2] = exemption_texts(facts, records)
     about_vanished = list(vanished_texts(facts, records))
     counted = counted_loss(facts, records, unhandled.count)
     has_missing_messages = bool(counted or unhandled.count or proven_lost_count(facts, records))
@@ -186,7 +186,7 @@ def explain(
         _crash_state_text(facts) if valid is Validity.INVALID else "",
         removal_text(facts, [message.row for message in unhandled.messages]),
         excused_text(facts),
-        *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
+        *(exemption.text for exemption in exemptions_of(records) if not exemption.holds),
         *late_messages_texts(facts, records),
         *(Sentence(SentenceKind.IDLE, text) for text in idle_texts(facts, valid)),
         *(Sentence(SentenceKind.CAVEAT, text) for text in caveats),
@@ -237,7 +237,7 @@ def _explain_calls(
         *lost_leader_sentences(facts),
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         *roll_texts(facts, failures_found(facts, records)),
-        *(excuse.text for excuse in excuses_of(records) if not excuse.holds),
+        *(exemption.text for exemption in exemptions_of(records) if not exemption.holds),
         planted_flaws_text(facts.history.meta),
         Sentence(SentenceKind.OVERLOAD, shortfall.sentences if shortfall else ""),
         machine_sentence(facts),

@@ -7,7 +7,7 @@ import numpy as np
 
 from checkers.explanation.losses.loss_faults import blames
 from checkers.facts.facts import Facts
-from checkers.facts.faults.crash_outcomes import crash_outcomes, excuse_text, vanished_text
+from checkers.facts.faults.crash_outcomes import crash_outcomes, exemption_text, vanished_text
 from checkers.facts.faults.crashes import Missing, recorded_repairs
 from checkers.facts.faults.nemesis_events import Proof
 from checkers.facts.faults.restarts import FAILED_START, FailedStart, Roll, failed_starts, recorded_values, rolls
@@ -45,10 +45,11 @@ def vanished_texts(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             yield vanished_text(outcomes, facts.history.meta.words)
 
 
-def excuse_texts(facts: Facts, records: Sequence[Record]) -> list[str]:
-    """Return why the failed starts that a check has left undecided are no findings, as far as they have an excuse."""
+def exemption_texts(facts: Facts, records: Sequence[Record]) -> list[str]:
+    """Return why the failed starts that a check has left undecided are no findings, as far as they have an
+    exemption."""
     events = _events_of(records, FAILED_START, Severity.UNDECIDED)
-    return [excuse_text(outcome) for outcome in (crash_outcomes(facts) if events else ()) if outcome.index in events]
+    return [exemption_text(outcome) for outcome in (crash_outcomes(facts) if events else ()) if outcome.index in events]
 
 
 def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:

@@ -1,1 +1,1 @@
-"""Runs the checks that a run needs, applies the excuses that concern all of them, and makes the verdict."""
+"""Runs the checks that a run needs, applies the exemptions that concern all of them, and makes the verdict."""

@@ -14,7 +14,7 @@ from checkers.check_budget import DEFAULT_BUDGET, Budget, record_within_budget
 from checkers.check_catalogue import CHECKERS as CHECKERS
 from checkers.checks.declaration import AfterRestart
 from checkers.checks.declaration import Checker as Checker
-from checkers.checks.noted_excuses import noted_excuses
+from checkers.checks.noted_exemptions import noted_exemptions
 from checkers.checks.service import progress_with_quorum
 from checkers.declarations.check_names import NAMES, CheckCode, code_of, is_check_file, known_words
 from checkers.explanation.losses.loss_faults import with_blamed_faults
@@ -23,7 +23,7 @@ from checkers.history.builder import build_history, load_history
 from checkers.history.columns import History
 from checkers.history.event import Event
 from checkers.history.stored_plan import planned_checks
-from checkers.judging.run_excuses import judge_with_commands, judge_with_stalls
+from checkers.judging.run_exemptions import judge_with_commands, judge_with_stalls
 from checkers.judging.run_verdict import message_checks, not_applicable, unreadable_verdict, verdict_of
 from checkers.judging.server_evidence import with_server_evidence
 from checkers.node_logs.traces import Recognizer
@@ -88,17 +88,17 @@ def record_with_faults(check: Callable[[Facts], Record], facts: Facts) -> Record
         return replace(record, details={**record.details, CRASHED_EXPLANATION: crash_text(error)})
 
 
-def _record_with_excuses(checker: Checker, facts: Facts) -> Record:
-    """Run a check, and add the excuses that all checks have in common."""
+def _record_with_exemptions(checker: Checker, facts: Facts) -> Record:
+    """Run a check, and add the exemptions that all checks have in common."""
     check = partial(record_with_faults, checker.check)
     record = judge_with_stalls(partial(judge_with_commands, check), facts)
-    return reduce(Record.with_excuse, noted_excuses(facts, record), record)
+    return reduce(Record.with_exemption, noted_exemptions(facts, record), record)
 
 
 def run_checker(checker: Checker, facts: Facts, budget: Budget) -> Record:
     """Run one check. An exception or an exceeded budget makes its record unknown, never valid. A violation from
     before the restart of a cluster that hung stays, even if the restart has repaired it."""
-    check = partial(_record_with_excuses, checker)
+    check = partial(_record_with_exemptions, checker)
     record = record_within_budget(checker.name, checker.title, check, facts.before_restart or facts, budget)
     if facts.before_restart is None or facts.restart is None or checker.after_restart is AfterRestart.NEVER:
         return record

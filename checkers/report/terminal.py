@@ -9,7 +9,7 @@ from checkers.declarations.words import Words
 from checkers.facts.service.downtime import downtime_of
 from checkers.report.tables import fate_columns, tables
 from checkers.results.call_results import CallResult
-from checkers.results.excuses import Excuse
+from checkers.results.exemptions import Exemption
 from checkers.results.fault_row import FaultRow, Proof
 from checkers.results.remarks import OWN_NODES, Figure, marked
 from checkers.results.risk import NO_RISK_CELL
@@ -61,7 +61,7 @@ def render_text(verdict: Verdict, *, width: int = WIDTH, phrase_of: PhraseOf = l
     lines += _render_tables(verdict, width)
     lines += _render_log_anomalies(verdict, width)
     lines += _render_checks(verdict, width, phrase_of)
-    lines += _render_excuses(verdict.excuses, width)
+    lines += _render_exemptions(verdict.excuses, width)
     lines += _render_client_departures(verdict, width)
     lines += _render_verdict(verdict, width)
     return "\n".join(lines) + "\n"
@@ -261,10 +261,10 @@ def _render_crashes(verdict: Verdict, width: int) -> list[str]:
     return ["What the crashes left", *rows, ""] if rows else []
 
 
-def _render_excuses(excuses: Sequence[Excuse], width: int) -> list[str]:
+def _render_exemptions(exemptions: Sequence[Exemption], width: int) -> list[str]:
     rows = []
-    for excuse in excuses:
-        rows += _wrap(visible_line(excuse.render()), width, "  • ", "    ")
+    for exemption in exemptions:
+        rows += _wrap(visible_line(exemption.render()), width, "  • ", "    ")
     return ["Excuses", *rows, ""] if rows else []
 
 
@@ -329,7 +329,7 @@ def render_check(verdict: Verdict, record: Record, meanings: Mapping[str, str], 
     if figures:
         names, values = (max(len(row[column]) for row in figures) for column in range(2))
         lines += [*(f"  {name.ljust(names)}  {value.rjust(values)}" for name, value in figures), ""]
-    lines += _render_excuses(record.excuses, width)
+    lines += _render_exemptions(record.excuses, width)
     if record.checker in FAULT_CHECKS:
         lines += _render_faults(verdict, width)
     for table in () if is_check_file(record.checker) else tables(verdict):  # a user's check runs beside all others

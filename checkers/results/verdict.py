@@ -21,7 +21,7 @@ from checkers.declarations.client_departures import ClientDeparture, departures_
 from checkers.declarations.vendor_differences import VendorDifferences
 from checkers.declarations.words import Words
 from checkers.results.call_results import CallResult
-from checkers.results.excuses import Excuse
+from checkers.results.exemptions import Exemption
 from checkers.results.fault_row import FaultRow, parse_fault_rows
 from checkers.results.linearizability_result import Linearizability
 from checkers.results.reasons import Reason, ReasonKind, Sentence, SentenceKind, json_of, texts_of
@@ -196,7 +196,7 @@ class Record:
     shows nothing about the system."""
     typed_reasons: tuple[Reason, ...] = ()
     """`reasons` with the kind of each."""
-    excuses: tuple[Excuse, ...] = ()
+    excuses: tuple[Exemption, ...] = ()
     """What the check has not counted as a violation, and why."""
     remark: str = ""
     """Stands in place of a pass: `measured` if the check has only figures without a bound, and `allowed` if it has
@@ -215,12 +215,12 @@ class Record:
         typed = (*self.typed_reasons, reason)
         return replace(self, valid=max(self.valid, Validity.UNKNOWN), reasons=texts_of(typed), typed_reasons=typed)
 
-    def with_excuse(self, excuse: Excuse) -> Record:
-        """Return the record with one more excuse that it relies on. It cannot be valid unless that holds."""
-        record = replace(self, excuses=(*self.excuses, excuse))
-        if excuse.holds:
+    def with_exemption(self, exemption: Exemption) -> Record:
+        """Return the record with one more exemption that it relies on. It cannot be valid unless that holds."""
+        record = replace(self, excuses=(*self.excuses, exemption))
+        if exemption.holds:
             return record
-        return replace(record, judged_nothing="").with_doubt(Reason(ReasonKind.UNPROVEN_EXCUSE, excuse.text))
+        return replace(record, judged_nothing="").with_doubt(Reason(ReasonKind.UNPROVEN_EXCUSE, exemption.text))
 
     @property
     def reasons_without_anomalies(self) -> tuple[str, ...]:
@@ -264,8 +264,8 @@ class Record:
         return record
 
 
-def excuses_of(records: Iterable[Record]) -> tuple[Excuse, ...]:
-    """Return the excuses of several checks, each once."""
+def exemptions_of(records: Iterable[Record]) -> tuple[Exemption, ...]:
+    """Return the exemptions of several checks, each once."""
     return tuple(dict.fromkeys(chain.from_iterable(record.excuses for record in records)))
 
 
@@ -293,7 +293,7 @@ class Findings:
         self.mode = ""
         self.judged_nothing = ""
         self.told_first = ""  # the type of finding from which the others may follow
-        self.excuses: list[Excuse] = []
+        self.excuses: list[Exemption] = []
         self._doubts: dict[str, Reason] = {}
         self._kept: dict[tuple[str, Severity], list[Anomaly]] = {}
         self._found: dict[tuple[str, Severity], int] = {}
@@ -362,7 +362,7 @@ class Findings:
             details=dict(self.details),
             judged_nothing=self.judged_nothing if valid is Validity.VALID else "",
         )
-        return reduce(Record.with_excuse, self.excuses, record)
+        return reduce(Record.with_exemption, self.excuses, record)
 
     def count_beyond_kept(self, kind: str, severity: Severity, *, total: int) -> None:
         """Count the rest of `total` anomalies, of which the caller adds the first `kept_per_type` with `found`."""
@@ -469,9 +469,9 @@ class Verdict:
         return (*(fault.rto for fault in self.fault_rows if fault.rto), *self.outages_without_fault)
 
     @property
-    def excuses(self) -> tuple[Excuse, ...]:
+    def excuses(self) -> tuple[Exemption, ...]:
         """Return what the checks have not counted as violations, and why. One that does not hold rules out *valid*."""
-        return excuses_of(self.records)
+        return exemptions_of(self.records)
 
     def record(self, checker: str) -> Record | None:
         """Return the record of a check by its name or code, or None if it did not run."""
@@ -562,7 +562,7 @@ class Verdict:
             "required": list(self.required),
             "not_applicable": dict(self.not_applicable),
             "faults": [dict(fault) for fault in self.faults],
-            "excuses": [excuse.to_json() for excuse in self.excuses],
+            "excuses": [exemption.to_json() for exemption in self.excuses],
             "records": [record.to_json(with_cost=with_cost) for record in self.records],
         }
 

@@ -15,7 +15,7 @@
 | `assessment`, `assessment_truth` | `lab assess` for the model, and its wrong rows, advice and summary |
 | `application`, `virtual_try`, `application_truth` | a user's programs, `lab try` with them, and its wrong statements |
 | `baselines`, `additions`, `step_kinds` | a run, and the steps and limits that a seed adds to it |
-| `excuses` | the property that such an addition neither hides harm nor fails a sound run |
+| `exemptions` | the property that such an addition neither hides harm nor fails a sound run |
 | `logs` | retries and lagging readers, and the wrong statements of the line about linearizability |
 | `timing` | delays, slow tails, timeouts and stalls, and the wrong figures of a comparison |
 | `machine` | a pause of the machine or a stall of its disk, and the wrong verdicts and schedules after it |

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from tests.model.commands import assessment_of, try_of
-from tests.model.excuses import ENOUGH_SOUND_RUNS, MOST_UNKNOWN, allowed_unknown, has_failed, pair_of
+from tests.model.exemptions import ENOUGH_SOUND_RUNS, MOST_UNKNOWN, allowed_unknown, has_failed, pair_of
 from tests.model.logs import logs_of
 from tests.model.machine import machine_of
 from tests.model.timing import timing_of

@@ -16,7 +16,7 @@ from lab.simulation.scheduler import ProcessLoop
 from lab.stages.journaling.machine_watch import MachineWatch
 from tests.model.baselines import baseline_of
 from tests.model.commands import CommandTrial
-from tests.model.excuses import judged_run
+from tests.model.exemptions import judged_run
 from tests.model.record import Period
 from tests.model.system import BROKER
 from tests.model.virtual_run import replaced

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from tests.examples import sampled
-from tests.model.excuses import judged_run
+from tests.model.exemptions import judged_run
 from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import STALL, Defect, Fault
 from tests.model.truth import SURE_STALL_S

@@ -6,7 +6,7 @@ import pytest
 
 from checkers.history.lab_events import StallKind
 from checkers.results.remarks import Figure, RemarkKind
-from tests.model.excuses import judged_run
+from tests.model.exemptions import judged_run
 from tests.model.machine import Stall, machine_of, stalled_run
 from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import STALL, Defect

@@ -7,7 +7,7 @@ import pytest
 from checkers.history.files import read_events
 from checkers.judging.judgement import judge
 from checkers.linearizability.models import NAMES
-from checkers.results.excuses import ExcuseKind
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.fault_row import parse_fault_rows
 from checkers.results.reasons import SentenceKind
 from checkers.results.risk import RiskGap
@@ -92,11 +92,11 @@ def test_a_control_lock_shows_the_lease_if_every_expiry_spans_a_fault(is_synced,
     faults = (Fault("power:all", 2.0, 1.2), Fault("power:all", 6.0, 1.2))
     verdict = verdict_of(tmp_path, "mutex", "lease_s = 7; locks_expire = True", is_synced=is_synced, faults=faults)
     assert verdict.summary.verdict == expected, verdict.summary.why
-    assert all(excuse.holds for excuse in verdict.excuses if excuse.kind is ExcuseKind.LEASE) is is_synced
+    assert all(exemption.holds for exemption in verdict.excuses if exemption.kind is ExemptionKind.LEASE) is is_synced
 
 
-def kept_key_excuses(verdict):
-    return [excuse.holds for excuse in verdict.excuses if excuse.kind is ExcuseKind.KEPT_KEY]
+def kept_key_exemptions(verdict):
+    return [exemption.holds for exemption in verdict.excuses if exemption.kind is ExemptionKind.KEPT_KEY]
 
 
 @pytest.mark.parametrize(
@@ -111,14 +111,14 @@ def kept_key_excuses(verdict):
 )
 def test_kept_keys_that_are_missing_without_a_fault_prove_no_loss(kind, members, tmp_path):
     verdict = verdict_of(tmp_path, kind, members, is_synced=True, faults=())
-    assert (verdict.summary.verdict, kept_key_excuses(verdict)) == ("valid", [True]), verdict.summary.why
+    assert (verdict.summary.verdict, kept_key_exemptions(verdict)) == ("valid", [True]), verdict.summary.why
     assert verdict.summary.sentences_of(SentenceKind.CAVEAT)
 
 
 @pytest.mark.parametrize(("declared", "expected"), [(True, "invalid"), (False, "valid")])
 def test_a_workload_may_say_that_kept_keys_last_or_turn_them_off(declared, expected, tmp_path):
     verdict = verdict_of(tmp_path, "fifo-queue", f"kept_s = 3; kept_keys = {declared}", is_synced=True, faults=())
-    assert (verdict.summary.verdict, kept_key_excuses(verdict)) == (expected, [])
+    assert (verdict.summary.verdict, kept_key_exemptions(verdict)) == (expected, [])
     assert any("The lab wrote kept" in sentence for sentence in verdict.summary.why) is declared
 
 
@@ -126,13 +126,13 @@ def test_a_workload_may_say_that_kept_keys_last_or_turn_them_off(declared, expec
 def test_keys_that_expire_across_a_fault_prove_neither_loss_nor_safety(is_synced, tmp_path):
     verdict = verdict_of(tmp_path, "fifo-queue", "kept_s = 7", is_synced=is_synced)
     assert (verdict.summary.verdict, verdict.fault_rows[0].no_risk) == ("unknown", RiskGap.NO_DEPENDENT_ANSWER)
-    assert kept_key_excuses(verdict) == [True]
+    assert kept_key_exemptions(verdict) == [True]
 
 
 @pytest.mark.parametrize(("members", "excuses"), [("", []), ("kept_s = 3", [False])])
 def test_a_kept_key_that_is_rejected_after_a_fault_is_undecided(members, excuses, tmp_path):
     verdict = verdict_of(tmp_path, "fifo-queue", f"if_missing = Rejected; {members}", is_synced=False)
-    assert (verdict.record("operations-linearizable").valid.word, kept_key_excuses(verdict)) == ("unknown", excuses)
+    assert (verdict.record("operations-linearizable").valid.word, kept_key_exemptions(verdict)) == ("unknown", excuses)
 
 
 @pytest.mark.parametrize(("members", "expected"), [("kept_s = 0", "valid"), ("closes_s = 2.5", "unknown")])

@@ -9,7 +9,7 @@ from nemesis.effects import Effect, Effects
 from nemesis.kind import Option
 from nemesis.vocabulary import effects_of
 from tests.model.additions import FAULT_S, with_step
-from tests.model.excuses import judged_run
+from tests.model.exemptions import judged_run
 from tests.model.power_cut import POWER_CUT
 from tests.model.record import Period
 from tests.model.step_kinds import disturbs, steps_of, supported_steps

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.drain import RULES
-from checkers.results.excuses import ExcuseKind
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.fault_course import CourseKind, FaultCourse
 from checkers.results.risk import RiskGap
 from checkers.results.summary import Summary
@@ -20,8 +20,8 @@ def tables() -> Iterator[Table]:
     yield Table("Rules of the drain", ("rule", "demands", "needed to prove a loss"), drain_rules)
     gaps = [(code(gap), meaning) for gap, meaning in value_meanings(RiskGap).items()]
     yield Table("Faults without a risk", ("`no_risk` of the fault in `verdict.json`", "why nothing was at risk"), gaps)
-    kinds = [(code(kind), _first_sentence(meaning)) for kind, meaning in value_meanings(ExcuseKind).items()]
-    allows = "what it may allow; [the code](../../checkers/results/excuses.py) states the evidence that it needs"
+    kinds = [(code(kind), _first_sentence(meaning)) for kind, meaning in value_meanings(ExemptionKind).items()]
+    allows = "what it may allow; [the code](../../checkers/results/exemptions.py) states the evidence that it needs"
     yield Table("Excuses", ("`kind` in `excuses` of `verdict.json`", allows), kinds)
     keys = [(code(key), meaning) for key, meaning in attribute_docstrings(Summary).items()]
     yield Table("Keys of the JSON", ("key; null or absent where it does not apply", "content"), keys)

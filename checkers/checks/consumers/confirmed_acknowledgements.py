@@ -1,7 +1,7 @@
 """Did a group get a message again after the server had confirmed its acknowledgement? For the check
 consumer-offsets-kept.
 
-Each such delivery is a finding, and the consumers themselves may give two excuses. It may have waited in a client
+Each such delivery is a finding, and the consumers themselves may give two exemptions. It may have waited in a client
 library since before the acknowledgement, unless that client began later, had found its buffer empty since, or had
 already got a message of that queue that was sent later. And a group that commits positions may move its progress back,
 by acknowledging an older message.
@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.fault_excuses import hits_only_bystanders
-from checkers.checks.noted_excuses import merged_excuses
+from checkers.checks.fault_exemptions import hits_only_bystanders
+from checkers.checks.noted_exemptions import merged_exemptions
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.command_effects import command_effects
@@ -33,7 +33,7 @@ from checkers.facts.text import seconds_text
 from checkers.history.builder import FIRST_POLL
 from checkers.history.columns import OK, POLL, History, Int
 from checkers.history.rare_operations import Operation, operations_of
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Severity
 
 FORGOTTEN: Final = "forgotten-acknowledgement"
@@ -71,24 +71,25 @@ def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
     findings.counts["acknowledgements"] = sum(map(len, acks_by_group_and_queue.values()))
     excused = []
     for (group, queue), acks in acks_by_group_and_queue.items():
-        for anomaly, excuse in _forgotten_acks(facts, group, queue, acks):
-            if excuse is None:
+        for anomaly, exemption in _forgotten_acks(facts, group, queue, acks):
+            if exemption is None:
                 findings.found(anomaly)
             else:
-                excused.append((anomaly, excuse))
-    findings.excuses += merged_excuses(facts, excused)
+                excused.append((anomaly, exemption))
+    findings.excuses += merged_exemptions(facts, excused)
 
 
 def _forgotten_acks(
     facts: Facts, group: str, queue: str, acks: list[Operation]
-) -> Iterator[tuple[Anomaly, Excuse | None]]:
+) -> Iterator[tuple[Anomaly, Exemption | None]]:
     """Yield a finding for each delivery to a poll that began after the server had confirmed the group's ack of that
-    message, with the excuse that the consumers give for it, if any. A message has at most one finding without one."""
+    message, with the exemption that the consumers give for it, if any. A message has at most one finding without
+    one."""
     history = facts.history
     deliveries = list(_polled_deliveries(history, group, queue))
     offsets_by_message = _offsets_by_message(deliveries)
     ack_table = _AckTable(history, acks, offsets_by_message)
-    excuses = ProgressExcuses(facts, queue)
+    exemptions = ProgressExemptions(facts, queue)
     ack_by_value = _first_confirmed_by_value(acks)
     empty_buffer_times = cache(partial(_empty_buffer_times, facts))
     release_times = cache(partial(_release_time_by_fault, facts))
@@ -107,18 +108,18 @@ def _forgotten_acks(
             delivered_after_ns=max(history.time_of(delivery.after_event), dispatched_after_ns),
             received_ns=history.time_of(delivery.received),
         )
-        severity, reason = excuses.judge(redelivery)
-        excuse = None
+        severity, reason = exemptions.judge(redelivery)
+        exemption = None
         if delivery.after_event <= ack.ops[-1] and dispatched_after_ns <= redelivery.ack_confirmed_ns:
             released = frozenset(fault for fault, time in release_times().items() if time <= redelivery.received_ns)
             probably_empty_at = empty_buffer_times(delivery.thread, released)
             is_doubtful = _earliest_dispatch_ns(probably_empty_at, asked_ns) > redelivery.ack_confirmed_ns
             evidence = () if is_doubtful else (delivery.after_event, *ack.ops)
-            excuse = excuses.by_prefetch(redelivery, FORGOTTEN, evidence)
+            exemption = exemptions.by_prefetch(redelivery, FORGOTTEN, evidence)
         elif older_ack := ack_table.older_ack_before(delivery.position, redelivery):
-            excuse = excuses.by_older_commit(redelivery, FORGOTTEN, evidence=older_ack.ops)
-        if excuse is None or (severity is Severity.NOTE and not excuse.holds):
-            excuse = None
+            exemption = exemptions.by_older_commit(redelivery, FORGOTTEN, evidence=older_ack.ops)
+        if exemption is None or (severity is Severity.NOTE and not exemption.holds):
+            exemption = None
             del ack_by_value[delivery.value]
             ack_table.ignore_repeated_acks(delivery.position, since_ns=redelivery.ack_confirmed_ns)
         text = (
@@ -126,7 +127,7 @@ def _forgotten_acks(
             f"confirmed its acknowledgement at {seconds_text(redelivery.ack_confirmed_ns)}{reason}"
         )
         ops = (*ack.ops, delivery.received)
-        yield Anomaly(FORGOTTEN, severity, text, scope=queue, values=(delivery.value,), ops=ops, core=ops), excuse
+        yield Anomaly(FORGOTTEN, severity, text, scope=queue, values=(delivery.value,), ops=ops, core=ops), exemption
 
 
 def _earliest_dispatch_ns(empty_at: Int, asked_ns: int) -> int:
@@ -306,7 +307,7 @@ class Redelivery:
     received_ns: int
 
 
-class ProgressExcuses:
+class ProgressExemptions:
     """Judges the redeliveries of one queue."""
 
     def __init__(self, facts: Facts, queue: str) -> None:
@@ -318,7 +319,7 @@ class ProgressExcuses:
         self._has_lost_messages = _has_lost_messages(facts, queue)
 
     def judge(self, redelivery: Redelivery) -> tuple[Severity, str]:
-        """Return the severity of a redelivery after an acknowledgement, and a clause with its excuse ("" if none).
+        """Return the severity of a redelivery after an acknowledgement, and a clause with its exemption ("" if none).
 
         A certain cause, such as a deleted topic, makes it a note. A merely possible cause leaves it undecided.
         """
@@ -328,8 +329,8 @@ class ProgressExcuses:
             return Severity.UNDECIDED, f", but {reason}"
         return Severity.VIOLATION, ""
 
-    def by_prefetch(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Excuse:
-        """Return the excuse that a client had got the message a second time before the confirmation.
+    def by_prefetch(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Exemption:
+        """Return the exemption that a client had got the message a second time before the confirmation.
 
         A fault that came afterwards is a rival, unless a timeout or an earlier fault had made that delivery due.
         """
@@ -339,13 +340,13 @@ class ProgressExcuses:
         was_due = has_timed_out or self._faults_between(*unacknowledged)
         rivals = () if was_due else self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
         source = "the buffer of a client library"
-        return Excuse(kind=ExcuseKind.PREFETCH, source=source, harm=finding, evidence=evidence, rivals=rivals)
+        return Exemption(kind=ExemptionKind.PREFETCH, source=source, harm=finding, evidence=evidence, rivals=rivals)
 
-    def by_older_commit(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Excuse:
-        """Return the excuse that the group has moved its own position back. Any fault in between is a rival."""
+    def by_older_commit(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Exemption:
+        """Return the exemption that the group has moved its own position back. Any fault in between is a rival."""
         rivals = self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
         source = "the acknowledgement of an older message"
-        return Excuse(kind=ExcuseKind.OLDER_COMMIT, source=source, harm=finding, evidence=evidence, rivals=rivals)
+        return Exemption(kind=ExemptionKind.OLDER_COMMIT, source=source, harm=finding, evidence=evidence, rivals=rivals)
 
     def _faults_between(self, begin_ns: int, end_ns: int) -> tuple[str, ...]:
         """Return the ids of the faults that may disturb the servers, and were injected in a span of time."""

@@ -16,9 +16,9 @@ import numpy as np
 
 from checkers.checks.consumers.unhandled_messages import NEVER_HANDLED
 from checkers.checks.declaration import AfterRestart, Checker, has_events
-from checkers.checks.fault_excuses import hits_only_bystanders
+from checkers.checks.fault_exemptions import hits_only_bystanders
 from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
-from checkers.checks.noted_excuses import merged_excuses
+from checkers.checks.noted_exemptions import merged_exemptions
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
@@ -28,7 +28,7 @@ from checkers.facts.faults.rivals import faults_during
 from checkers.facts.queues.group_deliveries import TIMER_PRECISION_NS
 from checkers.history.columns import FAIL, History
 from checkers.history.rare_operations import Operation, operations_of
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
@@ -145,13 +145,13 @@ def _record_counts(consumption: _Consumption, findings: Findings) -> None:
 
 def _report_unless_failover(facts: Facts, violations: list[_TimedViolation], findings: Findings) -> None:
     """Report the violations. Those that a fault or an election excuses become notes."""
-    failovers = FailoverExcuses(facts)
+    failovers = FailoverExemptions(facts)
     excused = []
     for anomaly, begin_ns, end_ns in violations:
-        if excuse := failovers.excuse(anomaly.type, begin_ns, end_ns):
-            excused.append((anomaly, excuse))
-        findings.found(replace(anomaly, severity=Severity.NOTE) if excuse else anomaly)
-    findings.excuses += merged_excuses(facts, excused)
+        if exemption := failovers.exemption(anomaly.type, begin_ns, end_ns):
+            excused.append((anomaly, exemption))
+        findings.found(replace(anomaly, severity=Severity.NOTE) if exemption else anomaly)
+    findings.excuses += merged_exemptions(facts, excused)
 
 
 def _message_anomaly(kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> Anomaly:
@@ -347,18 +347,22 @@ class _Disturbance(NamedTuple):
     steps: tuple[str, ...] = ()
 
 
-class FailoverExcuses:
+class FailoverExemptions:
     """Finds the fault or the election that excuses a repeated or an unordered delivery."""
 
     def __init__(self, facts: Facts) -> None:
         self._disturbances = [*_faults(facts), *_elections(facts)]
 
-    def excuse(self, finding: str, begin_ns: int, end_ns: int) -> Excuse | None:
-        """Return the excuse for a finding between two times; None if nothing was near enough."""
+    def exemption(self, finding: str, begin_ns: int, end_ns: int) -> Exemption | None:
+        """Return the exemption for a finding between two times; None if nothing was near enough."""
         for cause in self._disturbances:
             if cause.begin_ns <= end_ns and begin_ns <= cause.end_ns + GRACE_PERIOD_NS:
-                return Excuse(
-                    kind=ExcuseKind.FAILOVER, source=cause.title, harm=finding, evidence=cause.events, steps=cause.steps
+                return Exemption(
+                    kind=ExemptionKind.FAILOVER,
+                    source=cause.title,
+                    harm=finding,
+                    evidence=cause.events,
+                    steps=cause.steps,
                 )
         return None
 

@@ -28,7 +28,7 @@ from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
 from checkers.recount import Difference, Recount
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.reasons import ReasonKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 from checkers.text.formatting import many
@@ -57,7 +57,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_incomplete_restart(facts, findings)
     _report_unverified_queues(facts, findings)
     compare_with_recount(facts, findings)
-    findings.excuses += _removal_excuses(facts)
+    findings.excuses += _removal_exemptions(facts)
     return findings.record()
 
 
@@ -472,21 +472,21 @@ CHECKER: Final = Checker(
 # --- Lists the missing messages that retention limits and operators' commands explain.
 
 
-def _removal_excuses(facts: Facts) -> Iterator[Excuse]:
+def _removal_exemptions(facts: Facts) -> Iterator[Exemption]:
     """Yield the reasons why the final read may lack acknowledged messages or nodes, such as a retention limit.
 
-    Messages that something else may have lost as well (`contested`) get separate excuses.
+    Messages that something else may have lost as well (`contested`) get separate exemptions.
     """
     retention = facts.retention
     is_absent = ~facts.logs.in_final_read_by_value
-    yield from _excuses_by_cause(facts, retention.removed & is_absent)
-    yield from _excuses_by_cause(facts, retention.contested & is_absent)
-    yield from _recreated_queue_excuses(facts)
-    yield from _emptied_node_excuses(facts)
+    yield from _exemptions_by_cause(facts, retention.removed & is_absent)
+    yield from _exemptions_by_cause(facts, retention.contested & is_absent)
+    yield from _recreated_queue_exemptions(facts)
+    yield from _emptied_node_exemptions(facts)
 
 
-def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
-    """Yield a record (`Excuse`) for each operator's command and each retention limit that removed messages.
+def _exemptions_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Exemption]:
+    """Yield an `Exemption` for each operator's command and each retention limit that removed messages.
 
     `is_removed` is a mask by message number (value). If a command and a limit both apply, the command counts.
     """
@@ -494,13 +494,13 @@ def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
     limit_of_value = facts.retention.limit
     for number, command in enumerate(removing_commands(facts.faults)):
         by_this_command = is_removed & (command_of_value == number)
-        yield from _removal_excuse(facts, by_this_command, f"the {command.title}", command)
+        yield from _removal_exemption(facts, by_this_command, f"the {command.title}", command)
     for number, limit in enumerate(facts.history.meta.claims.limits):
         by_this_limit = is_removed & (command_of_value < 0) & (limit_of_value == number)
-        yield from _removal_excuse(facts, by_this_limit, limit.setting, None)
+        yield from _removal_exemption(facts, by_this_limit, limit.setting, None)
 
 
-def _removal_excuse(facts: Facts, removed: Mask, source: str, command: RecordedFault | None) -> Iterator[Excuse]:
+def _removal_exemption(facts: Facts, removed: Mask, source: str, command: RecordedFault | None) -> Iterator[Exemption]:
     """Yield one record that attributes missing acknowledged messages to a deliberate removal; none if there are none.
 
     `removed` is a mask by message number. `source` names the cause: an operator's `command` or, if that is None, a
@@ -513,8 +513,8 @@ def _removal_excuse(facts: Facts, removed: Mask, source: str, command: RecordedF
     message_numbers = history.sends.value[send_rows]
     # If the queue had shrunk before the command ran, no event proves that the command removed them.
     evidence = () if _shrank_before_command(facts, message_numbers) else _removal_events(facts, removed, command)
-    yield Excuse(
-        kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
+    yield Exemption(
+        kind=ExemptionKind.MAY_REMOVE if command else ExemptionKind.RETENTION,
         source=source,
         harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",  # what the record explains
         evidence=evidence[:LISTED],  # a report lists only the first few
@@ -560,12 +560,12 @@ def _removal_events(facts: Facts, is_removed_by_message: Mask, command: Recorded
     return (*ends_of_final_reads.tolist(), *observations)
 
 
-def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield a record (`Excuse`) that explains reused offsets for each queue that was deleted and created again."""
+def _recreated_queue_exemptions(facts: Facts) -> Iterator[Exemption]:
+    """Yield an `Exemption` that explains reused offsets for each queue that was deleted and created again."""
     for recreation in facts.logs.recreations:
         command = recreation.command  # the operator's deletion
-        yield Excuse(
-            kind=ExcuseKind.NEW_TOPIC,
+        yield Exemption(
+            kind=ExemptionKind.NEW_TOPIC,
             source=f"the {command.title}",
             harm=f"the reuse of {facts.history.meta.words.position}s in {facts.queue_name(recreation.queue)}",
             evidence=(*command.ops, recreation.evidence),  # indices of events
@@ -574,14 +574,14 @@ def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
         )
 
 
-def _emptied_node_excuses(facts: Facts) -> Iterator[Excuse]:
+def _emptied_node_exemptions(facts: Facts) -> Iterator[Exemption]:
     """Yield a record for each node that the final read (`drain`) left out because a fault had wiped or removed it."""
     for fault in facts.faults:
         if not (fault.has(*TAKES_STORE) and fault.is_injection_proven):
             continue
         for node in sorted(facts.drain.excluded.intersection(fault.targets)):
-            yield Excuse(
-                kind=ExcuseKind.EMPTIED_NODE,
+            yield Exemption(
+                kind=ExemptionKind.EMPTIED_NODE,
                 source=fault.title,
                 harm=f"the absence of {node} from the final read",
                 evidence=fault.ops,

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from checkers.checks.clock_shifts import ClockShifts
-from checkers.checks.noted_excuses import merged_excuses
+from checkers.checks.noted_exemptions import merged_exemptions
 from checkers.facts.facts import Facts
 from checkers.facts.machine.overload import BoundDoubts
 from checkers.facts.queues.group_deliveries import TIMER_PRECISION_NS
@@ -71,11 +71,13 @@ def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], finding
         anomaly = arrival.anomaly(
             "too-early", Severity.VIOLATION, f"was received {early_ns / 1e9:.1f} s before its time"
         )
-        if excuse := shifts.excuse(anomaly.type, arrival.send_row, arrival.received_ns, early_ns - TIMER_PRECISION_NS):
-            excused.append((anomaly, excuse))
+        if exemption := shifts.exemption(
+            anomaly.type, arrival.send_row, arrival.received_ns, early_ns - TIMER_PRECISION_NS
+        ):
+            excused.append((anomaly, exemption))
         else:
             findings.found(anomaly)
-    findings.excuses += merged_excuses(facts, excused)
+    findings.excuses += merged_exemptions(facts, excused)
 
 
 def _all_arrivals(history: History, first_deliveries: Mapping[str, Delivery]) -> Iterator[_Arrival]:
@@ -150,11 +152,11 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
         if most_s <= bound_s:
             break
         if least_s > bound_s:
-            excuse = machine.text(arrival.due_ns, arrival.received_ns, least_s - bound_s)  # "" if there is none
+            exemption = machine.text(arrival.due_ns, arrival.received_ns, least_s - bound_s)  # "" if there is none
         else:
-            excuse = "too close to tell"
+            exemption = "too close to tell"
         text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"
-        if excuse:
-            findings.found(arrival.anomaly("too-late", Severity.UNDECIDED, f"{text} ({excuse})"))
+        if exemption:
+            findings.found(arrival.anomaly("too-late", Severity.UNDECIDED, f"{text} ({exemption})"))
         else:
             findings.found(arrival.anomaly("too-late", Severity.VIOLATION, text))

@@ -188,14 +188,14 @@ def _dirty_read_anomaly(
     else:
         text += ", and nothing of it is left"
     if severity is Severity.NOTE:
-        text += _excuse_text(facts)
+        text += _exemption_text(facts)
     elif severity is Severity.UNDECIDED:
         text += f"; it was not acknowledged, but nothing shows that the {history.meta.words.leader} changed then"
     ops = (int(reads.invoked[read]), int(reads.returned[read]))
     return Anomaly(kind, severity, text, scope=queue, values=(value,), offsets=(offset,), ops=ops, core=ops)
 
 
-def _excuse_text(facts: Facts) -> str:
+def _exemption_text(facts: Facts) -> str:
     """Return the end of a sentence that says why an unacknowledged message was allowed to disappear."""
     meta = facts.history.meta
     words = meta.words

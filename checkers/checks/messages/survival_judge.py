@@ -227,9 +227,9 @@ class SurvivalJudge:
 
         First see whether an election excuses the loss. Otherwise the rule depends on whether any node lost its data.
         """
-        excuse = self._election_excuse(send_row, group, meta, acked_ns)
-        if excuse:
-            return False, excuse
+        exemption = self._election_exemption(send_row, group, meta, acked_ns)
+        if exemption:
+            return False, exemption
         destroyed = self._destroyed_copies(meta, stored_ns=self._earliest_ack_ns(send_row), is_synced=level.flushed)
         if destroyed:
             return self._must_survive_disk_loss(send_row, group, meta, sorted(destroyed))
@@ -246,13 +246,15 @@ class SurvivalJudge:
             return False, f"{promoted} was promoted by hand, which need not have been one of the {meta.copies} holders"
         return True, f"it was on {meta.copies} copies and no disk of the group was lost"
 
-    def _election_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
+    def _election_exemption(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
         if meta.unclean and self._may_all_have_been_down(meta, acked_ns):
             return "all replicas were down at once and unclean elections are allowed"
-        return self._in_sync_excuse(send_row, group, meta, acked_ns) or self._few_copies_excuse(group, meta, acked_ns)
+        return self._in_sync_exemption(send_row, group, meta, acked_ns) or self._few_copies_exemption(
+            group, meta, acked_ns
+        )
 
-    def _in_sync_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
+    def _in_sync_exemption(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why a failover was allowed to lose a message, or "" if it was not.
 
         The loss is allowed if sends wait for only some in-sync replicas (`partial`) and another node took over. A node
@@ -263,7 +265,7 @@ class SurvivalJudge:
             return f"{successor} took over, which was in sync and need not have held it"
         return ""
 
-    def _few_copies_excuse(self, group: str, meta: GroupMeta, acked_ns: int) -> str:
+    def _few_copies_exemption(self, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why a change of leader was allowed to lose a message, or "" if it was not.
 
         The loss is allowed if so few nodes had to store the message (`copies`) that one without it could be elected.

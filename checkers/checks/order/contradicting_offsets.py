@@ -16,7 +16,7 @@ from checkers.facts.faults.fault_groups import groups_hit
 from checkers.facts.faults.rivals import faults_in_reach
 from checkers.facts.text import value_text
 from checkers.history.columns import DRAIN, HANDLE, NEVER, OK, History, Int, Mask, equals_next, mask_of
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Severity, kept_per_type
 from checkers.text.formatting import many
 
@@ -50,7 +50,7 @@ def _is_offset_rightly_reused(facts: Facts) -> Mask:
     """Mark the log rows (queue, offset, message) whose offset the broker was allowed to give to several messages.
 
     That needs a queue that a fault may have truncated, at most one acknowledged message at the offset, and no message
-    there that vanished without an excuse.
+    there that vanished without an exemption.
     """
     logs = facts.logs
     may_be_truncated = logs.may_be_truncated_by_queue[logs.queue]
@@ -211,11 +211,11 @@ def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
     queue = facts.queue_name(int(facts.logs.queue[row]))
     offset = int(facts.logs.offset[row])
     events = events_of_row(facts, other_row) + events_of_row(facts, row)
-    excuse = "" if severity is Severity.VIOLATION else _reused_offset_excuse(facts)
+    exemption = "" if severity is Severity.VIOLATION else _reused_offset_exemption(facts)
     return Anomaly(
         "inconsistent-offsets",
         severity,
-        _clash_text(facts, queue, offset, values) + excuse,
+        _clash_text(facts, queue, offset, values) + exemption,
         scope=queue,
         values=tuple(value_text(facts.history, value) for value in values),
         offsets=(offset,),
@@ -238,7 +238,7 @@ def _clash_text(facts: Facts, queue: str, offset: int, values: list[int]) -> str
     return f"{facts.history.meta.words.position} {offset} of {queue} is both {first} and {second}"
 
 
-def _reused_offset_excuse(facts: Facts) -> str:
+def _reused_offset_exemption(facts: Facts) -> str:
     """Return the end of a finding's sentence, which says why two messages were allowed to have the same offset.
 
     After a failover or the loss of a disk, only an acknowledged message ("a promise") must keep its offset.
@@ -471,7 +471,7 @@ def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, 
 
 
 def _excuse_escaped(facts: Facts, findings: Findings, misplaced: Int, target_queues: Int) -> Int:
-    """Add an excuse for those `misplaced` rows of the logs that may have escaped, and return the other rows.
+    """Add an exemption for those `misplaced` rows of the logs that may have escaped, and return the other rows.
     `target_queues` has for each row the queue to which its message was sent."""
     history = facts.history
     meta = history.meta
@@ -495,15 +495,15 @@ def _excuse_escaped(facts: Facts, findings: Findings, misplaced: Int, target_que
             escaped.append(row)
             evidence.update(*(fault.ops for fault in causes))
     if values := [str(history.values[number]) for number in np.unique(logs.value[escaped]).tolist()]:
-        excuse = Excuse(
-            kind=ExcuseKind.REMOTE_ESCAPE,
+        exemption = Exemption(
+            kind=ExemptionKind.REMOTE_ESCAPE,
             source=meta.claims.escape_setting,
             harm=f"{many(len(values), 'message')} in another broker group",
             evidence=tuple(sorted(evidence)[:LISTED]),
             messages=len(values),
             values=tuple(values[:LISTED]),
         )
-        findings.excuses.append(excuse)
+        findings.excuses.append(exemption)
     return misplaced[~np.isin(misplaced, escaped)]
 
 

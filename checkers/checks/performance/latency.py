@@ -413,9 +413,9 @@ def _check_quantile(
 
 def _exceeded_anomaly(facts: Facts, machine: BoundDoubts, text: str, excess_ms: float) -> Anomaly:
     """Return the violation of a bound. It is undecided if the machine's trouble may explain it."""
-    excuse = machine.text(facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
-    if excuse:
-        return Anomaly("latency-exceeded", Severity.UNDECIDED, f"{text} ({excuse})")
+    exemption = machine.text(facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
+    if exemption:
+        return Anomaly("latency-exceeded", Severity.UNDECIDED, f"{text} ({exemption})")
     return Anomaly("latency-exceeded", Severity.VIOLATION, text)
 
 

@@ -17,7 +17,7 @@ import msgspec
 import numpy as np
 
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.fault_excuses import excuse_by_faults, hits_only_bystanders, may_delay_answers
+from checkers.checks.fault_exemptions import exemption_by_faults, hits_only_bystanders, may_delay_answers
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import (
     FIGURES,
@@ -58,7 +58,7 @@ from checkers.facts.service.node_samples import EVENT as SAMPLES
 from checkers.facts.service.node_samples import Float, NodeSamples, all_samples
 from checkers.facts.text import names_text, seconds_text
 from checkers.history.columns import OK, Int, Mask
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.NODES_STAY_STEADY
@@ -198,7 +198,7 @@ def _compare_during_faults(
     run: _Run, reporter: NodeFindings, undisturbed: Sequence[ResponseTimes], is_normal_load: Mask
 ) -> None:
     """If faults cover most of the load, report the slow nodes among those with too few `undisturbed` answers for a
-    comparison. The faults' excuse has evidence only if one of them can delay that node."""
+    comparison. The faults' exemption has evidence only if one of them can delay that node."""
     facts = run.facts
     is_load = _outside(facts, faults=()) & ~facts.idle.is_idle_at(facts.history.events.time)
     if not reporter.faults or 2 * is_normal_load.sum() >= is_load.sum():
@@ -612,30 +612,30 @@ class NodeFindings:
         """Add a finding with an `event` as evidence. One that `is_rare` may be an accident, and is a note.
 
         `causes` are the faults that can explain it; by default the node's `lasting_faults`. Unless
-        `is_cause_proven`, their excuse has no evidence.
+        `is_cause_proven`, their exemption has no evidence.
         """
         severity = Severity.NOTE
         if self._is_promised and not is_rare:
             faults = self.lasting_faults(node) if causes is None else causes
-            excuse = self._excuse(f"the finding {kind} about {node}", node, faults, lacked_cpu)
-            if excuse is not None and not is_cause_proven:
-                excuse = msgspec.structs.replace(excuse, evidence=())
-            if excuse is None:
+            exemption = self._exemption(f"the finding {kind} about {node}", node, faults, lacked_cpu)
+            if exemption is not None and not is_cause_proven:
+                exemption = msgspec.structs.replace(exemption, evidence=())
+            if exemption is None:
                 severity = Severity.VIOLATION
-            elif excuse not in self.findings.excuses:
-                self.findings.excuses.append(excuse)
+            elif exemption not in self.findings.excuses:
+                self.findings.excuses.append(exemption)
         if lacked_cpu:
             text += "; a shortage of CPUs explains it"
         events = () if event is None else (event,)
         self.findings.found(Anomaly(kind, severity, text, scope=node, ops=events, core=events))
 
-    def _excuse(self, harm: str, node: str, faults: Sequence[RecordedFault], lacked_cpu: bool) -> Excuse | None:
-        """Return the excuse that a shortage of CPUs or these faults give a node, if any."""
+    def _exemption(self, harm: str, node: str, faults: Sequence[RecordedFault], lacked_cpu: bool) -> Exemption | None:
+        """Return the exemption that a shortage of CPUs or these faults give a node, if any."""
         if not lacked_cpu:
-            return excuse_by_faults(ExcuseKind.DISTURBED_NODES, harm, faults)
+            return exemption_by_faults(ExemptionKind.DISTURBED_NODES, harm, faults)
         own_first = sorted(self._samples, key=lambda samples: samples.node != node)
         evidence = tuple(samples.index for samples in own_first[:LISTED])
-        return Excuse(kind=ExcuseKind.CPU_SHORTAGE, source="a shortage of CPUs", harm=harm, evidence=evidence)
+        return Exemption(kind=ExemptionKind.CPU_SHORTAGE, source="a shortage of CPUs", harm=harm, evidence=evidence)
 
 
 def report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:

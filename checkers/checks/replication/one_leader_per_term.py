@@ -19,7 +19,7 @@ import msgspec
 import numpy as np
 
 from checkers.checks.declaration import Checker
-from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused, store_losses
+from checkers.checks.fault_exemptions import exemption_by_faults, report_unless_excused, store_losses
 from checkers.checks.replication.impossible_acknowledgements import (
     IMPOSSIBLE_ACK_FINDINGS,
     report_impossible_acknowledgements,
@@ -36,7 +36,7 @@ from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.service.serving_conditions import has_unknown_cut
 from checkers.facts.text import seconds_text
 from checkers.history.columns import Int, Mask
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 
 NAME: Final = CheckCode.ONE_LEADER_PER_TERM
@@ -95,7 +95,7 @@ def _judge_reported_terms(facts: Facts, findings: Findings) -> None:
     judged = []
     for first, second in _rival_leaders(leaders):
         violation = _two_leaders_anomaly(first, second)
-        judged.append((violation, forgotten_term_excuse(facts, violation.type, leaders, first, second)))
+        judged.append((violation, forgotten_term_exemption(facts, violation.type, leaders, first, second)))
     report_unless_excused(facts, findings, judged)
     _record_terms(timeline(leaders), findings)
     if not leaders:
@@ -236,8 +236,8 @@ def _observed_votes(facts: Facts) -> Iterator[_Vote]:
             yield _Vote(_NodeInTerm(status.group, status.node, status.term), status.vote, status.index, status.time)
 
 
-def _double_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
-    """Yield a violation, with its excuse, for each node that voted for two candidates in one term."""
+def _double_votes(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
+    """Yield a violation, with its exemption, for each node that voted for two candidates in one term."""
     first_votes: dict[_NodeInTerm, _Vote] = {}
     judged: set[tuple[_NodeInTerm, str]] = set()
     for vote in _observed_votes(facts):
@@ -249,22 +249,22 @@ def _double_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
         text = f"{node} of {group} gave its vote of term {term} to {first.candidate} and to {vote.candidate}"
         ops = tuple(sorted({first.event, vote.event}))
         violation = Anomaly("double-vote", Severity.VIOLATION, text, scope=group, ops=ops, core=ops)
-        yield violation, _lost_store_excuse(facts, violation, node, first.time, vote.time)
+        yield violation, _lost_store_exemption(facts, violation, node, first.time, vote.time)
 
 
-def _lost_store_excuse(
+def _lost_store_exemption(
     facts: Facts, violation: Anomaly, node: str, one: int | None, other: int | None
-) -> Excuse | None:
-    """Return the excuse for a violation if a fault destroyed a node's store between two times, since that store had its
-    term and its vote. If either time is unknown, any such fault counts."""
+) -> Exemption | None:
+    """Return the exemption for a violation if a fault destroyed a node's store between two times, since that store had
+    its term and its vote. If either time is unknown, any such fault counts."""
     losses = store_losses(facts, node)
     if one is not None and other is not None:
         losses = [fault for fault in losses if min(one, other) <= fault.inject_end <= max(one, other)]
-    return excuse_by_faults(ExcuseKind.LOST_STORE, violation.type, losses)
+    return exemption_by_faults(ExemptionKind.LOST_STORE, violation.type, losses)
 
 
-def _forgotten_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
-    """Yield a violation, with its excuse, for a node that voted in a term, and later in it said that it had not.
+def _forgotten_votes(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
+    """Yield a violation, with its exemption, for a node that voted in a term, and later in it said that it had not.
 
     Raft must persist `votedFor`, or the node could vote twice. Each node is reported once per term.
     """
@@ -288,7 +288,7 @@ def _forgotten_votes(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
         )
         events = tuple(sorted({vote_event, status.index}))
         violation = Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events)
-        yield violation, _lost_store_excuse(facts, violation, status.node, voted_at, status.time)
+        yield violation, _lost_store_exemption(facts, violation, status.node, voted_at, status.time)
 
 
 def _earliest_votes(facts: Facts) -> dict[_NodeInTerm, tuple[int, str, int]]:
@@ -356,13 +356,13 @@ def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> No
             report_unless_excused(facts, findings, _regressions_across_losses(facts, node, observations))
 
 
-def _regressions_across_losses(facts: Facts, node: str, seen: _SeenTerms) -> Iterator[tuple[Anomaly, Excuse]]:
-    """Yield each fall of a node's term that the loss of its store excuses, with that excuse."""
+def _regressions_across_losses(facts: Facts, node: str, seen: _SeenTerms) -> Iterator[tuple[Anomaly, Exemption]]:
+    """Yield each fall of a node's term that the loss of its store excuses, with that exemption."""
     lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
     for later, earlier in zip(lower_rows.tolist(), higher_rows.tolist(), strict=True):
         violation = _regression_anomaly(node, seen, earlier, later)
-        if excuse := _lost_store_excuse(facts, violation, node, int(seen.begin[earlier]), int(seen.begin[later])):
-            yield violation, excuse
+        if exemption := _lost_store_exemption(facts, violation, node, int(seen.begin[earlier]), int(seen.begin[later])):
+            yield violation, exemption
 
 
 def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_SeenTerms]:
@@ -391,8 +391,8 @@ def _regression_anomaly(node: str, seen: _SeenTerms, earlier: int, later: int) -
     return Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=events, core=events)
 
 
-def _logged_term_regressions(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | None]]:
-    """Yield a violation, with its excuse, for a term that falls from one line of a node's election log to the next.
+def _logged_term_regressions(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
+    """Yield a violation, with its exemption, for a term that falls from one line of a node's election log to the next.
 
     Lines with a timestamp are checked elsewhere. Each loss of the node's store excuses one fall.
     """
@@ -407,7 +407,7 @@ def _logged_term_regressions(facts: Facts) -> Iterator[tuple[Anomaly, Excuse | N
                 text = f"the log of {node} tells of term {earlier_term}, and after that of term {later_term}"
                 ops = (earlier_event, later_event)
                 violation = Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops)
-                yield violation, excuse_by_faults(ExcuseKind.LOST_STORE, violation.type, unused_losses[:1])
+                yield violation, exemption_by_faults(ExemptionKind.LOST_STORE, violation.type, unused_losses[:1])
                 del unused_losses[:1]
 
 
@@ -613,24 +613,24 @@ def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[i
             yield earlier.term, earlier, later
 
 
-def forgotten_term_excuse(
+def forgotten_term_exemption(
     facts: Facts, finding: str, leaders: Sequence[Claim], first: Claim, second: Claim
-) -> Excuse | None:
-    """Return the excuse for two leaders of one term; None unless a fault that may lose terms came before the second.
+) -> Exemption | None:
+    """Return the exemption for two leaders of one term; None unless a fault that may lose terms came before the second.
 
     It has no evidence if a lower term among all `leaders` began after those faults and before the first of the two,
     since the disputed term was then new to every node.
     """
     earlier_faults = [fault for fault in facts.cluster_faults if fault.inject_begin <= _shown_at(second)]
     losses = [fault for fault in earlier_faults if _may_lose_terms(facts, fault)]
-    excuse = excuse_by_faults(ExcuseKind.FORGOTTEN_TERM, finding, losses)
-    if excuse is None:
+    exemption = exemption_by_faults(ExemptionKind.FORGOTTEN_TERM, finding, losses)
+    if exemption is None:
         return None
     losses_end = max(map(end_of, losses))
     lower_terms = [claim for claim in leaders if claim.group == first.group and claim.term < first.term]
     if any(losses_end < _shown_at(claim) < _shown_at(first) for claim in lower_terms):
-        return msgspec.structs.replace(excuse, evidence=())
-    return excuse
+        return msgspec.structs.replace(exemption, evidence=())
+    return exemption
 
 
 def _shown_at(claim: Claim) -> int:

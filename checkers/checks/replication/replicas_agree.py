@@ -18,7 +18,7 @@ import numpy as np
 import numpy.typing as npt
 
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused, store_losses
+from checkers.checks.fault_exemptions import exemption_by_faults, report_unless_excused, store_losses
 from checkers.checks.replication.leader_acknowledgements import sends_with_level
 from checkers.checks.replication.replicas_match_clients import (
     compare_messages,
@@ -41,7 +41,7 @@ from checkers.facts.spans import RunningMaximum
 from checkers.facts.text import names_text, value_text
 from checkers.history.columns import Int, Mask, equals_next, mask_of
 from checkers.history.meta import GroupMeta
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
 from checkers.text.formatting import term_text
 
@@ -328,7 +328,7 @@ class _Commit(NamedTuple):
 
 def _report_undone_commits(facts: Facts, findings: Findings) -> None:
     """Report records that were once committed, and that a later dump of a replica's log lacks or has replaced."""
-    judged: list[tuple[Anomaly, Excuse | None]] = []
+    judged: list[tuple[Anomaly, Exemption | None]] = []
     for replica in sorted({(dump.group, dump.node) for dump in facts.replicas.dumps}):
         dumps = [dump for dump in facts.replicas.dumps if (dump.group, dump.node) == replica]
         for before, after in pairwise(dumps):
@@ -341,10 +341,10 @@ def _report_undone_commits(facts: Facts, findings: Findings) -> None:
     report_unless_excused(facts, findings, judged)
 
 
-def _excuse_between(losses: Iterable[RecordedFault], begin: int, end: int) -> Excuse | None:
-    """Return the excuse that those of the `losses` give which were injected between two times, if any was."""
+def _exemption_between(losses: Iterable[RecordedFault], begin: int, end: int) -> Exemption | None:
+    """Return the exemption that those of the `losses` give which were injected between two times, if any was."""
     between = [fault for fault in losses if begin <= fault.inject_end and fault.inject_begin <= end]
-    return excuse_by_faults(ExcuseKind.LOST_STORE, _FINDING, between)
+    return exemption_by_faults(ExemptionKind.LOST_STORE, _FINDING, between)
 
 
 def _split_at_losses(statuses: Iterable[Status], losses: Iterable[RecordedFault]) -> list[list[Status]]:
@@ -359,16 +359,16 @@ def _split_at_losses(statuses: Iterable[Status], losses: Iterable[RecordedFault]
 def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Findings) -> None:
     """Report records that are committed in one dump of a node's log, and missing or changed in its next dump."""
     gone = _undone_commits(before, after)
-    excuse = _excuse_between(store_losses(facts, after.node), before.time, after.time)
+    exemption = _exemption_between(store_losses(facts, after.node), before.time, after.time)
     events = (before.index, after.index)
     judged = []
     for row in gone[: kept_per_type()].tolist():
         record = record_text(facts, before, row)
         text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
         violation = _truncation_anomaly(before.group, text, offsets=(int(before.offset[row]),), events=events)
-        judged.append((violation, excuse))
+        judged.append((violation, exemption))
     report_unless_excused(facts, findings, judged)
-    if excuse is None:
+    if exemption is None:
         findings.count_beyond_kept(_FINDING, Severity.VIOLATION, total=len(gone))
 
 
@@ -398,8 +398,8 @@ def _has_records(dump: Dump, offsets: Int, digests: npt.NDArray[Any]) -> Mask:
     return is_held
 
 
-def _lost_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Excuse | None]]:
-    """Yield a violation, with its excuse, if a log ends below an offset that its node had reported as committed."""
+def _lost_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Exemption | None]]:
+    """Yield a violation, with its exemption, if a log ends below an offset that its node had reported as committed."""
     until = min(dump.time, facts.span.load_end)  # after the load, the log may grow while it is being dumped
     statuses = [status for status in facts.observed.statuses if status.node == dump.node and status.time <= until]
     losses = store_losses(facts, dump.node)
@@ -410,7 +410,7 @@ def _lost_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Excuse | 
         text = f"{dump.node} of {dump.group} had called {highest.commit} committed, and its log ends at {dump.end}"
         events = (highest.index, dump.index)
         violation = _truncation_anomaly(dump.group, text, offsets=(highest.commit, dump.end), events=events)
-        yield violation, _excuse_between(losses, highest.asked_at, dump.time)
+        yield violation, _exemption_between(losses, highest.asked_at, dump.time)
 
 
 def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
@@ -424,8 +424,8 @@ def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
     return highest
 
 
-def _replaced_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Excuse | None]]:
-    """Yield a violation, with its excuse, for each term of a Raft log that has overwritten committed records.
+def _replaced_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Exemption | None]]:
+    """Yield a violation, with its exemption, for each term of a Raft log that has overwritten committed records.
 
     If offset 100 was reported as committed in term 3, then term 4 must not start below 100. Terms that start before the
     retained log (`dump.begin`) show nothing.
@@ -443,7 +443,7 @@ def _replaced_commits(facts: Facts, dump: Dump) -> Iterator[tuple[Anomaly, Excus
                 replaced_by = _led_since(statuses, term.number, default=dump.time)
                 yield (
                     _replacement_anomaly(dump, term, commit),
-                    _excuse_between(losses, commit.status.asked_at, replaced_by),
+                    _exemption_between(losses, commit.status.asked_at, replaced_by),
                 )
 
 

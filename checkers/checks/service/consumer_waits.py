@@ -14,7 +14,7 @@ from checkers.facts.machine.stalls import excused_ns, is_mostly_stalled
 from checkers.facts.queues.group_members import handlings_during
 from checkers.facts.queues.passed_over_queues import Silence, was_passed_over
 from checkers.facts.text import seconds_text
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.verdict import Anomaly, Findings, Severity
 
 
@@ -98,7 +98,7 @@ def report_long_waits(facts: Facts, allowed_s: float, findings: Findings) -> Non
             findings.found(Anomaly("rto-exceeded", Severity.UNDECIDED, text, scope=wait.timeline.name))
 
 
-def _backlog_exemption(facts: Facts, backlogs: Backlogs, wait: Outage, harm: str) -> Excuse | None:
+def _backlog_exemption(facts: Facts, backlogs: Backlogs, wait: Outage, harm: str) -> Exemption | None:
     """Return the exemption for a wait in which all consumers were busy; None if they were not, or if each of them got
     messages that were much newer than the oldest waiting one."""
     if not backlogs.were_all_busy(wait):
@@ -107,8 +107,8 @@ def _backlog_exemption(facts: Facts, backlogs: Backlogs, wait: Outage, harm: str
     until = end - NOTABLE_NS  # the poll that ends the wait may also bring newer messages
     if min(backlogs.members(wait).newest_received_ns(begin, until)) > _oldest_due(wait) + NOTABLE_NS:
         return None
-    return Excuse(
-        kind=ExcuseKind.BACKLOG,
+    return Exemption(
+        kind=ExemptionKind.BACKLOG,
         source="a backlog of older messages",
         harm=f"that {harm}",
         evidence=handlings_during(facts.history, begin, end)[:LISTED],

@@ -9,13 +9,13 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.service.serving_conditions import Span
 from checkers.facts.serving.obligations import Obligation
 from checkers.facts.spans import clip_spans
-from checkers.results.excuses import Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import Exemption, ExemptionKind, span_s
 
 _SETTINGS_EVENT_INDEX: Final = 0
 """The index of the event with the settings of a run."""
 
 
-def grace_exemptions(facts: Facts, sends: Timeline, owed: Sequence[Obligation], window: int) -> Iterator[Excuse]:
+def grace_exemptions(facts: Facts, sends: Timeline, owed: Sequence[Obligation], window: int) -> Iterator[Exemption]:
     """Yield an exemption for each gap between a group's acknowledgements that only a grace period makes acceptable.
 
     `owed` has the spans in which the group had to serve; each follows a grace period. `window` is the longest allowed
@@ -37,11 +37,11 @@ def _length_after_ns(facts: Facts, span: Span, time: int) -> int:
     return facts.idle.non_idle_ns(max(begin, time), end) if end > time else 0
 
 
-def _grace_exemption(facts: Facts, group: str, silence: Span, grace_begin: int) -> Excuse:
+def _grace_exemption(facts: Facts, group: str, silence: Span, grace_begin: int) -> Exemption:
     """Return the exemption for a group that acknowledged nothing during a grace period."""
     silence_s = facts.idle.non_idle_ns(*silence) / 1e9
-    return Excuse(
-        kind=ExcuseKind.GRACE_PERIOD,
+    return Exemption(
+        kind=ExemptionKind.GRACE_PERIOD,
         source=f"the grace period of {facts.history.meta.progress.grace_s:g} s",
         harm=f"{silence_s:.1f} s without an acknowledgement from {group}",
         evidence=_events_of_latest_fault(facts, grace_begin),
@@ -64,12 +64,12 @@ def _last_action_at(fault: RecordedFault, until: int) -> int:
     return fault.heal_begin if fault.heal_begin <= until else fault.inject_begin
 
 
-def idle_exemptions(facts: Facts) -> Iterator[Excuse]:
+def idle_exemptions(facts: Facts) -> Iterator[Exemption]:
     """Yield an exemption for the lack of acknowledgements during each step that is proven to have paused the load."""
     for step in facts.idle.steps:
         if step.is_injection_proven and facts.idle.idle_ns(step.inject_end, step.heal_begin):
-            yield Excuse(
-                kind=ExcuseKind.IDLE_TIME,
+            yield Exemption(
+                kind=ExemptionKind.IDLE_TIME,
                 source=f"the idle step {step.id}",
                 harm=f"{(step.heal_begin - step.inject_end) / 1e9:.1f} s without an acknowledgement",
                 evidence=step.ops,

@@ -134,13 +134,13 @@ def _missing_alert_problem(notice: Notice, allowed_s: float | None, machine: Bou
         return f"{text}: {notice.doubt}", Severity.NOTE if allowed_s is None else Severity.UNDECIDED
     if allowed_s is None or lasted_s <= allowed_s:
         return text, Severity.NOTE
-    excuse = machine.text(fault.inject_end, fault.heal_begin, lasted_s - allowed_s)
-    return _violation_unless_excused(f"{text}; {allowed_s:g} s are allowed", excuse)
+    exemption = machine.text(fault.inject_end, fault.heal_begin, lasted_s - allowed_s)
+    return _violation_unless_excused(f"{text}; {allowed_s:g} s are allowed", exemption)
 
 
-def _violation_unless_excused(text: str, excuse: str) -> tuple[str, Severity]:
-    """Return the text and severity for an exceeded bound: a violation, or undecided if there is an excuse."""
-    return (f"{text} ({excuse})", Severity.UNDECIDED) if excuse else (text, Severity.VIOLATION)
+def _violation_unless_excused(text: str, exemption: str) -> tuple[str, Severity]:
+    """Return the text and severity for an exceeded bound: a violation, or undecided if there is an exemption."""
+    return (f"{text} ({exemption})", Severity.UNDECIDED) if exemption else (text, Severity.VIOLATION)
 
 
 CHECKER: Final = Checker(

@@ -20,7 +20,7 @@ from checkers.facts.serving.expected_service import ExpectedService
 from checkers.facts.spans import clip_spans, subtract_spans
 from checkers.history.columns import NEVER, distinct
 from checkers.history.gaps import Span, gap_around, long_gaps
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 
 
 class OwedDeliveries:
@@ -34,7 +34,7 @@ class OwedDeliveries:
         self._redelivery_ns = round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
         self._queues = queues_of(facts, group)
         self._readers = readers_of(facts, self._queues) if facts.history.meta.traits.sends_messages else []
-        self.exemptions: list[Excuse] = []
+        self.exemptions: list[Exemption] = []
 
     def outages(self, owed: Sequence[Span], of_sends: Sequence[OwedOutage] = ()) -> list[OwedOutage]:
         """Return the outages in the `owed` times: those of the whole group, and then those of single queues that
@@ -86,8 +86,8 @@ class OwedDeliveries:
     def _exempt_as_backlog(self, outage: OwedOutage) -> None:
         """Add the exemption for a wait in which consumers were busy. Those that neither worked nor asked need none."""
         if handlings := handlings_during(self._facts.history, outage.begin, outage.end):
-            exemption = Excuse(
-                kind=ExcuseKind.BACKLOG,
+            exemption = Exemption(
+                kind=ExemptionKind.BACKLOG,
                 source="the consumers' work on other messages",
                 harm=f"that {outage.group} delivered nothing to {outage.consumer_group}",
                 evidence=handlings[:LISTED],

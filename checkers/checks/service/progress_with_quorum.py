@@ -46,7 +46,7 @@ from checkers.facts.serving.obligations import Obligation, obligations, send_obl
 from checkers.facts.serving.participants import last_send
 from checkers.facts.serving.quorums import MAX_VOTERS
 from checkers.history.meta import GRACE_MOST_S, Meta
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.summary import ENDLESS_STALLS
 from checkers.results.verdict import Anomaly, Findings, Interruption, Record, Severity
 
@@ -417,15 +417,15 @@ CHECKER: Final = Checker(
 # --- Which outages of a consumer group follow from steps that change its members or partitions?
 
 
-def _vacancy_exemption(facts: Facts, outage: OwedOutage) -> Excuse | None:
+def _vacancy_exemption(facts: Facts, outage: OwedOutage) -> Exemption | None:
     """Return an exemption for an outage of deliveries from a group, if the plan's deployments of consumers had
     left one of its queues without a consumer for nearly all that time; else None."""
     unread_periods = _periods_without_consumer(facts, outage)
     if not _spans_explain(facts, _spans_of(unread_periods), outage):
         return None
     events = sorted({period.event for period in unread_periods})
-    return Excuse(
-        kind=ExcuseKind.NO_CONSUMER,
+    return Exemption(
+        kind=ExemptionKind.NO_CONSUMER,
         source="the step deploy",
         harm=f"that {outage.group} delivered nothing to {outage.consumer_group}",
         evidence=tuple(events[:LISTED]),

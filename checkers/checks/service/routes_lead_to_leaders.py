@@ -14,7 +14,7 @@ from typing import Final
 
 from checkers.checks.counted_bounds import SHORTEST_TIMEOUT_NS
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.fault_excuses import excuse_by_faults, report_unless_excused
+from checkers.checks.fault_exemptions import exemption_by_faults, report_unless_excused
 from checkers.checks.service.name_server_disagreement import listing_text
 from checkers.checks.service.name_server_lag import Staleness, answers_about, record_measurements
 from checkers.checks.service.route_expectations import (
@@ -35,7 +35,7 @@ from checkers.facts.machine.stalls import excused_spans, stalls_that_held_up_loa
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.service.serving_conditions import Span, has_unknown_cut, merge_spans
 from checkers.facts.text import seconds_text
-from checkers.results.excuses import Excuse, ExcuseKind
+from checkers.results.exemptions import Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 from checkers.text.formatting import term_text
 
@@ -220,7 +220,7 @@ class _RouteJudge:
         holding = ((stall.begin, stall.settled_at) for stall in stalls_that_held_up_load(facts))
         self._long_stalls = [(begin, end) for begin, end in merge_spans(holding) if end - begin >= SHORTEST_TIMEOUT_NS]
         self._deaths_by_node: dict[str, NodeDeaths] = {}
-        self.violations: list[tuple[Anomaly, Excuse | None]] = []
+        self.violations: list[tuple[Anomaly, Exemption | None]] = []
         self.judged_count = 0
         self.exempt_count = 0  # answers that a fault excuses
         self.staleness = Staleness()
@@ -504,8 +504,8 @@ class _RouteJudge:
             severity, text = Severity.UNDECIDED, f"{text} (a stall of this machine may be the reason)"
         ops = tuple(sorted({route.index for route in routes}))
         violation = Anomaly(kind, severity, text, scope=group, ops=ops, core=ops, fault=fault)
-        excuse = excuse_by_faults(ExcuseKind.UNREGISTERED, kind, [excused_by] if excused_by else [])
-        self.violations.append((violation, excuse))
+        exemption = exemption_by_faults(ExemptionKind.UNREGISTERED, kind, [excused_by] if excused_by else [])
+        self.violations.append((violation, exemption))
 
 
 CHECKER: Final = Checker(

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 
 from checkers.checks.declaration import Checker
-from checkers.checks.fault_excuses import hits_only_bystanders
+from checkers.checks.fault_exemptions import hits_only_bystanders
 from checkers.checks.soundness.disturbed_runs import lack_of_load_text
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.drain import split_queue
@@ -42,7 +42,7 @@ from checkers.history.columns import DRAIN, FAIL, INFO, INVOKE, NEVER, OK, TYPES
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.lab_events import SHORTAGE
 from checkers.history.meta import GATE_NAMES
-from checkers.results.excuses import Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import Exemption, ExemptionKind, span_s
 from checkers.results.reasons import ReasonKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 from checkers.text.formatting import joined
@@ -204,7 +204,7 @@ def _check_activity(facts: Facts, findings: Findings) -> None:
         _require_calls(facts, require)
     _require_attempts(facts, require)
     _require_answers(facts, require)
-    findings.excuses += scattered_timeout_excuses(facts)
+    findings.excuses += scattered_timeout_exemptions(facts)
     _require_planned_faults(facts, require)
 
 
@@ -589,8 +589,8 @@ CHECKER: Final = Checker(
 QUICK_SHARE_OF_TIMEOUT: Final = 0.5
 
 
-def scattered_timeout_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse without evidence if such sends exceed `info_ratio` while only small faults act."""
+def scattered_timeout_exemptions(facts: Facts) -> Iterator[Exemption]:
+    """Yield an exemption without evidence if such sends exceed `info_ratio` while only small faults act."""
     small = [fault for fault in facts.cluster_faults if _is_small(facts, fault)]
     if not small:
         return
@@ -607,8 +607,8 @@ def scattered_timeout_excuses(facts: Facts) -> Iterator[Excuse]:
         return
     first, last = int(sent_at[0]), int(sent_at[-1])
     suspects = faults_during(small, first, last) or small
-    yield Excuse(
-        kind=ExcuseKind.DEGRADED_NODE,
+    yield Exemption(
+        kind=ExemptionKind.DEGRADED_NODE,
         source=joined([f"{fault.title} ({fault.id})" for fault in suspects], 3),
         harm=f"that sends kept going unanswered between quick answers (at least {len(sent_at):,} of {total:,})",
         evidence=(),

@@ -13,15 +13,15 @@ from checkers.facts.facts import Facts
 from checkers.facts.faults.command_effects import command_effects
 from checkers.facts.faults.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.faults.crash_outcomes import (
-    DOUBTFUL_EXCUSES,
+    DOUBTFUL_EXEMPTIONS,
     CrashOutcome,
     crash_outcomes,
-    excuse_text,
+    exemption_text,
     groups_lost_without_crash,
     is_repaired,
     vanished_text,
 )
-from checkers.facts.faults.crash_outcomes import Excuse as Ground
+from checkers.facts.faults.crash_outcomes import Exemption as Ground
 from checkers.facts.faults.crashes import Missing
 from checkers.facts.faults.fault_effects import HARMS_MACHINE, SILENCES, Effect
 from checkers.facts.faults.fault_sizes import FaultSize, limits_memory
@@ -34,7 +34,7 @@ from checkers.facts.run_length import LAST_MOMENT_NS
 from checkers.facts.serving.node_starts import restarts
 from checkers.facts.text import seconds_text
 from checkers.history.event import Event
-from checkers.results.excuses import Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import Exemption, ExemptionKind, span_s
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROCESSES_HEALTHY
@@ -77,11 +77,11 @@ def check_process_health(facts: Facts) -> Record:
 
 def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], findings: Findings) -> None:
     """Report the nodes that failed to start, and the topics and consumer groups that vanished in a crash. Where the
-    plan or the settings justify that, also record the justification (excuse)."""
+    plan or the settings justify that, also record an exemption."""
     damages = crash_outcomes(facts)
-    excuse_by_start_event = _excuses_of_starts(facts, damages)
+    exemption_by_start_event = _exemptions_of_starts(facts, damages)
     for failure in start_failures:
-        findings.found(_failed_start_anomaly(facts, failure, excuse=excuse_by_start_event.get(failure.index, "")))
+        findings.found(_failed_start_anomaly(facts, failure, exemption=exemption_by_start_event.get(failure.index, "")))
     for damage in damages:
         if damage.finding != FAILED_START:  # those were reported above
             findings.found(_vanished_metadata_anomaly(facts, damage))
@@ -89,20 +89,20 @@ def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], fi
         text = f"A client created the consumer group {creation.group} again at {seconds_text(creation.time)}."
         events = (creation.index,)
         findings.found(Anomaly(Missing.GROUP.value, Severity.UNDECIDED, text, ops=events, core=events))
-    findings.excuses.extend(_accepted_excuses(facts, damages, excuse_by_start_event))
+    findings.excuses.extend(_accepted_exemptions(facts, damages, exemption_by_start_event))
 
 
-def _accepted_excuses(
+def _accepted_exemptions(
     facts: Facts, outcomes: Sequence[CrashOutcome], excused_starts: Mapping[int, str]
-) -> Iterator[Excuse]:
-    """Yield a record (`Excuse`) for each failed start, lost topic or lost consumer group that is no violation.
+) -> Iterator[Exemption]:
+    """Yield an `Exemption` for each failed start, lost topic or lost consumer group that is no violation.
 
     A failed start qualifies only if the index of its event is in `excused_starts`.
     """
     for outcome in outcomes:
         is_unexcused_start = outcome.finding == FAILED_START and outcome.index not in excused_starts
-        if outcome.excuse is not None and not is_unexcused_start:
-            yield _crash_excuse(facts, outcome, outcome.excuse)
+        if outcome.exemption is not None and not is_unexcused_start:
+            yield _crash_exemption(facts, outcome, outcome.exemption)
 
 
 def _fields(event: Event) -> dict[str, Any]:
@@ -215,23 +215,23 @@ def _log_line_anomaly(event: Event) -> Anomaly:
     )
 
 
-def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
+def _exemptions_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
     """Return by event index a sentence for each failed start that says why it is no violation.
 
     The result is empty if more nodes failed in this way than the plan allows (`bounds.repairs`).
     """
-    excused = [outcome for outcome in outcomes if outcome.finding == FAILED_START and outcome.excuse is not None]
+    excused = [outcome for outcome in outcomes if outcome.finding == FAILED_START and outcome.exemption is not None]
     max_nodes = facts.history.meta.bounds.repairs
     if max_nodes is not None and len({outcome.crash.node for outcome in excused}) > max_nodes:
         return {}
-    return {outcome.index: excuse_text(outcome) for outcome in excused}
+    return {outcome.index: exemption_text(outcome) for outcome in excused}
 
 
 def _vanished_metadata_anomaly(facts: Facts, outcome: CrashOutcome) -> Anomaly:
     """Return the finding for a topic or consumer group that was gone after a crash; only a note if it is excused."""
-    severity = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE
+    severity = Severity.VIOLATION if outcome.exemption is None else Severity.NOTE
     cited_events = (outcome.index,)
-    text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
+    text = f"{vanished_text([outcome], facts.history.meta.words)} {exemption_text(outcome)}".rstrip()
     return Anomaly(
         str(outcome.finding),
         severity,
@@ -243,12 +243,12 @@ def _vanished_metadata_anomaly(facts: Facts, outcome: CrashOutcome) -> Anomaly:
     )
 
 
-def _failed_start_anomaly(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
-    """Return the finding about a node that did not start again. `excuse` is a sentence that justifies this, or
+def _failed_start_anomaly(facts: Facts, failure: FailedStart, exemption: str) -> Anomaly:
+    """Return the finding about a node that did not start again. `exemption` is a sentence that justifies this, or
     empty."""
-    severity = _failed_start_severity(facts, failure, is_excused=bool(excuse))
+    severity = _failed_start_severity(facts, failure, is_excused=bool(exemption))
     ops = (failure.index,)
-    text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
+    text = f"{failure.sentence} {failure.quotation} {exemption}".rstrip()
     return Anomaly(FAILED_START, severity, text, scope=failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
 
@@ -340,7 +340,7 @@ CHECKER: Final = Checker(
 )
 
 
-# --- States as excuses of processes-healthy why a failed start, or a vanished topic or group, is no violation.
+# --- States as exemptions of processes-healthy why a failed start, or a vanished topic or group, is no violation.
 
 _PHRASE_BY_GROUND: Final = {
     Ground.PLAN: "an earlier fault of the plan",
@@ -354,37 +354,37 @@ _PHRASE_BY_GROUND: Final = {
 }
 
 
-def _crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
-    """Return the verdict's record (`Excuse`) of why a failed start, lost topic or lost consumer group is no violation.
+def _crash_exemption(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Exemption:
+    """Return the verdict's `Exemption` of why a failed start, lost topic or lost consumer group is no violation.
 
     `outcome` is that damage, and `ground` the reason to accept it. If the reason is an operator's command, the record
     blames the command instead of the crash.
     """
     crash = outcome.crash
-    excuse = Excuse(
-        kind=ExcuseKind.CRASH_DAMAGE,
+    exemption = Exemption(
+        kind=ExemptionKind.CRASH_DAMAGE,
         source=_PHRASE_BY_GROUND[ground],
         harm=f"the finding {outcome.finding} of {crash.node}",
         evidence=(crash.index, outcome.index),
         span_s=span_s(crash.time, outcome.time),
     )
-    if ground in DOUBTFUL_EXCUSES:
-        return _contested(excuse, outcome)
-    return _blamed_on_command(facts, outcome, excuse) if ground is Ground.COMMAND else excuse
+    if ground in DOUBTFUL_EXEMPTIONS:
+        return _contested(exemption, outcome)
+    return _blamed_on_command(facts, outcome, exemption) if ground is Ground.COMMAND else exemption
 
 
-def _contested(excuse: Excuse, outcome: CrashOutcome) -> Excuse:
-    """Return a copy of `excuse` that does not hold, since the crash may be the cause as well."""
-    return replace(excuse, rivals=(outcome.crash.fault,)) if outcome.crash.fault else replace(excuse, evidence=())
+def _contested(exemption: Exemption, outcome: CrashOutcome) -> Exemption:
+    """Return a copy of `exemption` that does not hold, since the crash may be the cause as well."""
+    return replace(exemption, rivals=(outcome.crash.fault,)) if outcome.crash.fault else replace(exemption, evidence=())
 
 
-def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> Excuse:
-    """Return a copy of `excuse` that blames an operator's command for a topic or consumer group that vanished.
+def _blamed_on_command(facts: Facts, outcome: CrashOutcome, exemption: Exemption) -> Exemption:
+    """Return a copy of `exemption` that blames an operator's command for a topic or consumer group that vanished.
 
     Its evidence is the earlier events in which a command deleted the topic. Without any, the crash remains a possible
     cause (`rivals`).
     """
     deletion_events = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
     earlier_deletions = [index for index in deletion_events if index < outcome.index]
-    blamed = replace(excuse, kind=ExcuseKind.COMMAND, evidence=(*earlier_deletions, *excuse.evidence))
+    blamed = replace(exemption, kind=ExemptionKind.COMMAND, evidence=(*earlier_deletions, *exemption.evidence))
     return blamed if earlier_deletions else _contested(blamed, outcome)

@@ -17,7 +17,7 @@ from checkers.facts.queues.group_members import Members, members_of
 from checkers.facts.queues.held_messages import ready_times
 from checkers.facts.service.client_absences import absent_hosts
 from checkers.history.columns import Int, Mask
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 
 MIN_SPARE_SHARE: Final = 0.1
 """A consumer that handles no message for less than this share of a time works off a backlog."""
@@ -76,7 +76,7 @@ class Backlogs:
         return 2 * min(self.members(wait).asking_ns(begin, end)) < end - begin and not self.have_all_polled(wait)
 
 
-def redelivery_exemption(facts: Facts, wait: Outage) -> Excuse | None:
+def redelivery_exemption(facts: Facts, wait: Outage) -> Exemption | None:
     """Return the exemption for a wait that began after all faults in the last second of the load, if its messages only
     awaited their redelivery. It looks like an outage because no newer message follows."""
     load_end = facts.span.load_end
@@ -87,8 +87,8 @@ def redelivery_exemption(facts: Facts, wait: Outage) -> Excuse | None:
         return None
     if not (events := _redelivery_evidence(facts, wait.timeline, at=begin)):
         return None
-    return Excuse(
-        kind=ExcuseKind.LAST_SECOND,
+    return Exemption(
+        kind=ExemptionKind.LAST_SECOND,
         source="the end of the load",
         harm="a last wait for a redelivery",
         evidence=tuple(events[:LISTED]),

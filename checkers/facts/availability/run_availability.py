@@ -16,7 +16,7 @@ from checkers.facts.faults.fault_groups import has_independent_groups
 from checkers.facts.faults.group_changes import removed_at
 from checkers.history.columns import NEVER
 from checkers.history.gaps import Span
-from checkers.results.excuses import Excuse
+from checkers.results.exemptions import Exemption
 
 
 class Availability:
@@ -38,7 +38,7 @@ class Availability:
         self.last_send = min(load[1], int(self.sends[0].end.max())) if self.sends else load[1]
         self.by_timeline: dict[Timeline, list[Outage]] = {}
         self.explained: list[Outage] = []
-        self.exemptions: list[Excuse] = []
+        self.exemptions: list[Exemption] = []
         attribution, backlogs = Attribution(facts), Backlogs(facts)
         for timeline in filter(None, [*reversed(self.sends), *self.waits, self.reads]):  # queues before their groups
             self.by_timeline[timeline] = []

@@ -1,6 +1,6 @@
 """Finds what went wrong after crashes: nodes that did not start, and topics and consumer groups that vanished.
 
-Each has an `Excuse` if the plan or the system's claims account for it. Every exit counts as a crash for topics and
+Each has an `Exemption` if the plan or the system's claims account for it. Every exit counts as a crash for topics and
 groups, whoever ended the process.
 
 A start has failed if the node exits; under a supervisor, if it does so three times in a row while all others run. A
@@ -41,7 +41,7 @@ DAMAGES_STORE: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE, Effect.FAILS_DISK)
 MOVES_TOPICS: Final = (Effect.ADDS_MEMBER, Effect.REMOVES_GROUP)
 
 
-class Excuse(StrEnum):
+class Exemption(StrEnum):
     """Why something that went wrong after a crash is no finding."""
 
     PLAN = "plan"
@@ -72,7 +72,7 @@ class Excuse(StrEnum):
     command is recorded to have deleted the topic."""
 
 
-DOUBTFUL_EXCUSES: Final = (Excuse.LATER_FAULT, Excuse.TOLERATED_FAULT, Excuse.HEALED_DISK)
+DOUBTFUL_EXEMPTIONS: Final = (Exemption.LATER_FAULT, Exemption.TOLERATED_FAULT, Exemption.HEALED_DISK)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,8 +89,8 @@ class CrashOutcome:
     name: str = ""  # of the topic or the consumer group
     is_recreated: bool = False  # by a client
     is_cluster_wide: bool = False  # a client has found it missing, whichever node it asked
-    excuse: Excuse | None = None
-    repair: Repair | None = None  # with `Excuse.REPAIR`
+    exemption: Exemption | None = None
+    repair: Repair | None = None  # with `Exemption.REPAIR`
     earlier: tuple[Crash, ...] = ()  # those from which the node had not recovered at `crash`; each may be the cause
 
 
@@ -130,8 +130,8 @@ def groups_lost_without_crash(facts: Facts, outcomes: Sequence[CrashOutcome]) ->
             continue
         if any(_accounts_for(facts, outcome, creation, existed_at) for outcome in outcomes):
             continue
-        excuse = _excuse_for_lost_metadata(facts, Missing.GROUP, (), creation.time, creation.time)
-        if excuse is None or excuse in DOUBTFUL_EXCUSES:
+        exemption = _exemption_for_lost_metadata(facts, Missing.GROUP, (), creation.time, creation.time)
+        if exemption is None or exemption in DOUBTFUL_EXEMPTIONS:
             lost.setdefault(creation.group, creation)
     return list(lost.values())
 
@@ -147,8 +147,8 @@ def _accounts_for(facts: Facts, outcome: CrashOutcome, creation: GroupCreation, 
 def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> CrashOutcome | None:
     """Return the record of a node that failed to start after a crash; None if no crash led to the failure.
 
-    The node's last crash is blamed. The record has an excuse if the failure is no defect: the plan damaged the store,
-    the vendor documents a repair, or the power was cut and the settings promise no sync.
+    The node's last crash is blamed. The record has an exemption if the failure is no defect: the plan damaged the
+    store, the vendor documents a repair, or the power was cut and the settings promise no sync.
     """
     if not (crashes_since_ready := _unrecovered_crashes(facts, crashes, failure)):
         return None
@@ -158,19 +158,19 @@ def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: Faile
     repair = next(
         (repair for repair in claims.repairs if repair.fits(failure.line, has_lost_power=has_lost_power)), None
     )
-    excuse = None
+    exemption = None
     if _has_damaged_store(facts, failure):
-        excuse = Excuse.PLAN
+        exemption = Exemption.PLAN
     elif repair is not None:
-        excuse = Excuse.REPAIR
+        exemption = Exemption.REPAIR
     elif has_lost_power and not (claims.synced or claims.metadata_synced):  # syncs neither messages nor metadata
-        excuse = Excuse.NO_SYNC
+        exemption = Exemption.NO_SYNC
     return CrashOutcome(
         finding=FAILED_START,
         crash=crashes_since_ready[-1],
         index=failure.index,
         time=failure.time,
-        excuse=excuse,
+        exemption=exemption,
         repair=repair,
         earlier=tuple(crashes_since_ready[:-1]),
     )
@@ -254,7 +254,7 @@ def _lost_metadata_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Van
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_excuse_for_lost_metadata(
+        exemption=_exemption_for_lost_metadata(
             facts, vanished.missing, crashes_so_far, missing_since, vanished.time, node=vanished.node
         ),
     )
@@ -339,7 +339,7 @@ def _recreation_outcome(facts: Facts, creation: GroupCreation, suspects: Sequenc
         name=creation.group,
         is_recreated=True,
         is_cluster_wide=True,
-        excuse=_excuse_for_lost_metadata(facts, Missing.GROUP, suspects, creation.time, creation.time),
+        exemption=_exemption_for_lost_metadata(facts, Missing.GROUP, suspects, creation.time, creation.time),
     )
 
 
@@ -374,7 +374,7 @@ def _last_successful_poll(facts: Facts, consumer_group: str, ended_before: int) 
     return int(began_at[ended_at < ended_before].max(initial=-1))
 
 
-def _excuse_for_lost_metadata(
+def _exemption_for_lost_metadata(
     facts: Facts,
     lost_kind: Missing,
     crashes: Sequence[Crash],
@@ -382,7 +382,7 @@ def _excuse_for_lost_metadata(
     noticed_at: int,
     *,
     node: str | None = None,
-) -> Excuse | None:
+) -> Exemption | None:
     """Return why the cluster was allowed to lose a topic or consumer group after these crashes; None if the loss is a
     defect.
 
@@ -395,17 +395,17 @@ def _excuse_for_lost_metadata(
     beyond_messages = [fault for fault in earlier if not fault.has_only(Effect.CORRUPTS_STORE)]
     unhealed = [fault for fault in beyond_messages if not _is_survived_disk_failure(facts, fault, crashes)]
     if _may_remove_metadata(facts, unhealed, node):
-        return Excuse.PLAN
+        return Exemption.PLAN
     was_disturbed = bool(crashes) or any(fault.may_disturb_service() for fault in faults)
     if _is_topic_volatile(claims, was_disturbed=was_disturbed) or (lost_kind is Missing.GROUP and claims.groups_expire):
-        return Excuse.NOT_DURABLE
+        return Exemption.NOT_DURABLE
     if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
-        return Excuse.NO_SYNC
+        return Exemption.NO_SYNC
     if _may_command_have_deleted(lost_kind, faults):
-        return Excuse.COMMAND
+        return Exemption.COMMAND
     if earlier:
-        return Excuse.TOLERATED_FAULT if unhealed else Excuse.HEALED_DISK
-    return Excuse.LATER_FAULT if damaging else None
+        return Exemption.TOLERATED_FAULT if unhealed else Exemption.HEALED_DISK
+    return Exemption.LATER_FAULT if damaging else None
 
 
 def _is_survived_disk_failure(facts: Facts, fault: RecordedFault, crashes: Sequence[Crash]) -> bool:
@@ -508,22 +508,22 @@ def vanished_text(outcomes: Sequence[CrashOutcome], words: Words) -> str:
     return f"{text}, and a client created it again." if first.is_recreated else f"{text}."
 
 
-def excuse_text(outcome: CrashOutcome) -> str:
+def exemption_text(outcome: CrashOutcome) -> str:
     """Return the sentence that says why a failed start, or a vanished topic or consumer group, does not count as a
     defect; empty if it does count."""
-    if outcome.excuse is None:
+    if outcome.exemption is None:
         return ""
-    if outcome.excuse is Excuse.REPAIR and outcome.repair is not None:
+    if outcome.exemption is Exemption.REPAIR and outcome.repair is not None:
         reason = f"the vendor documents a repair for it: {outcome.repair.procedure} ({outcome.repair.source})"
-    elif outcome.excuse is Excuse.NO_SYNC:
+    elif outcome.exemption is Exemption.NO_SYNC:
         reason = "the power was cut, and the settings leave some files unsynced"
-    elif outcome.excuse is Excuse.NOT_DURABLE:
+    elif outcome.exemption is Exemption.NOT_DURABLE:
         reason = "the settings do not promise to keep it"
-    elif outcome.excuse is Excuse.LATER_FAULT:
+    elif outcome.exemption is Exemption.LATER_FAULT:
         reason = "a later fault of the plan may have kept the node from getting it back"
-    elif outcome.excuse is Excuse.TOLERATED_FAULT:
+    elif outcome.exemption is Exemption.TOLERATED_FAULT:
         reason = "the loss may have spread from a node that the plan had damaged"
-    elif outcome.excuse is Excuse.HEALED_DISK:
+    elif outcome.exemption is Exemption.HEALED_DISK:
         reason = "an earlier fault of a disk may have damaged it"
     elif outcome.finding == FAILED_START:
         reason = "the plan had damaged, filled or emptied its disk"

@@ -86,7 +86,7 @@ def stalled_spans(facts: Facts) -> list[Span]:
 
 
 def excused_spans(facts: Facts) -> list[Span]:
-    """Return the spans that the rules about time leave out. `judging.run_excuses` states that as an excuse."""
+    """Return the spans that the rules about time leave out. `judging.run_exemptions` states that as an exemption."""
     return stalled_spans(facts) if facts.history.lab(MACHINE_STALL) and facts.excuses_stalls else []
 
 

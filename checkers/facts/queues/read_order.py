@@ -298,7 +298,7 @@ def compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, M
     """Compare the offset that each read requested with the first offset that it received.
 
     Returns three arrays by read: the log row of the first skipped message (-1: none), whether it skipped messages
-    without an excuse such as retention, and whether it received a lower offset than it requested.
+    without an exemption such as retention, and whether it received a lower offset than it requested.
     """
     reads = facts.history.reads
     requested = reads.requested_offset[read_rows]

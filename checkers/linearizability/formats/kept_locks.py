@@ -1,7 +1,7 @@
 """Tells expired locks from forgotten ones, among those that the lab has taken and never released.
 
 The workload's own clients hold a lock briefly, so it may have a lease, or end with its connection. A kept lock that is
-granted again needs an excuse: the workload's lease had ended, no fault can have erased it, or a lock that was no
+granted again needs an exemption: the workload's lease had ended, no fault can have erased it, or a lock that was no
 older has expired without a fault. For the last, the lab takes a *control lock* after the final reads.
 """
 
@@ -18,7 +18,7 @@ from checkers.history.calls import CALL, KEEP, is_rejection, kept_key_in
 from checkers.history.columns import NEVER, History
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.linearizability.refusals import is_refusal
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
 from checkers.text.formatting import many
 
 EXPIRY_DELAY_NS: Final = 1_000_000_000
@@ -51,7 +51,7 @@ class _KeptLock:
 
 
 def expired_locks(history: History) -> list[ExpiredLock]:
-    """Return the kept locks that may have expired. `expiry_excuses` accounts for their second grants, in place of
+    """Return the kept locks that may have expired. `expiry_exemptions` accounts for their second grants, in place of
     the model."""
     model = history.meta.traits.model
     if model is None or model.name != "mutex" or model.locks_expire is False:
@@ -90,14 +90,14 @@ def earliest_expiry_ns(lease_ns: int) -> int:
     return lease_ns - min(EXPIRY_DELAY_NS, lease_ns // 2)
 
 
-def expiry_excuses(history: History) -> Iterator[Excuse]:
-    """Yield one excuse for the kept locks that have expired, and one for those that a fault may have erased."""
+def expiry_exemptions(history: History) -> Iterator[Exemption]:
+    """Yield one exemption for the kept locks that have expired, and one for those that a fault may have erased."""
     expired = expired_locks(history)
     for locks in ([lock for lock in expired if not lock.rivals], [lock for lock in expired if lock.rivals]):
         if locks:
             is_plausible = not any(lock.is_outlasted for lock in locks)
-            yield Excuse(
-                kind=ExcuseKind.LEASE,
+            yield Exemption(
+                kind=ExemptionKind.LEASE,
                 source="the end of a lease",
                 harm=f"the second grant of {many(len(locks), 'lock')} that nobody had released",
                 evidence=tuple(lock.index for lock in locks[:LISTED]) if is_plausible else (),

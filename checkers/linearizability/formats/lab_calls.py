@@ -41,7 +41,7 @@ class ModelOperations:
 def recorded_calls(history: History, keys: Collection[str | None] | None = None) -> list[Call]:
     """Return the calls of a run, or those on some `keys`, in the order of their invocations. Lines count from 1.
 
-    The lab's requests for locks that may have expired are left to `expiry_excuses`.
+    The lab's requests for locks that may have expired are left to `expiry_exemptions`.
     """
     expired_since = {lock.key: lock.index for lock in expired_locks(history)}
     if keys is not None:

@@ -38,7 +38,7 @@ from checkers.history.meta import MetaError
 from checkers.linearizability.formats.source import Source
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, LazyOperations, Operation, Operations, Outcome
 lazy from checkers.linearizability.formats import json_lines
-lazy from checkers.linearizability.formats.kept_locks import expiry_excuses
+lazy from checkers.linearizability.formats.kept_locks import expiry_exemptions
 lazy from checkers.linearizability.formats.lab_calls import ModelOperations, model_operations, recorded_calls
 
 MODELS: Final = ("append-log", "fifo-queue")
@@ -96,7 +96,7 @@ def read(
         raise source.error(lines[index], reason)
     if has_calls:
         converted = model_operations(recorded_calls(history), model, str(source.path))
-        unproven = (excuse.text for excuse in expiry_excuses(history) if not excuse.holds)
+        unproven = (exemption.text for exemption in expiry_exemptions(history) if not exemption.holds)
         return ModelOperations(converted.operations, (*converted.doubts, *unproven))
     return as_logs(history, lines) if model == "append-log" else LabOperations(history, _fifo(history), lines)
 

@@ -107,13 +107,13 @@ class Script:
             for anomaly in self.record.anomalies
         ]
         record = self.record
-        excuses = [[excuse.kind, *excuse.steps] for excuse in record.excuses]
+        exemptions = [[exemption.kind, *exemption.steps] for exemption in record.excuses]
         tables = (
             record.counts,
             record.metrics,
             record.coverage,
             record.details,
-            {"findings": subjects, "excuses": excuses},
+            {"findings": subjects, "excuses": exemptions},
         )
         entries = [table[name] for table in tables if name in table] or [None]
         rows = [row for entry in entries for row in (entry if isinstance(entry, list) and entry else [entry])]

@@ -89,7 +89,7 @@ def test_a_power_cut_excuses_no_term_that_began_well_after_it(disputed_term, val
     led(story, FIRST, 2, (3, 4))
     led(story, FIRST, disputed_term, (5, 6))
     record = judge(led(story, SECOND, disputed_term, (7, 8)).end().history()).record("C8")
-    assert (record.valid, [excuse.kind for excuse in record.excuses]) == (validity, ["forgotten-term"])
+    assert (record.valid, [exemption.kind for exemption in record.excuses]) == (validity, ["forgotten-term"])
 
 
 def test_a_system_without_terms_is_not_asked_for_them():

@@ -139,4 +139,4 @@ OLDER_ACK = "3 poll a 0, 1 poll b 1, 1 ack b 1, 3 ack a 0"
 def test_a_consumer_at_work_excuses_a_redelivery_only_with_evidence(steps, verdict, forgotten, excuses):
     record = judged(", ".join(steps), redelivery_s=5)
     assert (record.valid.word, len(record.anomalies)) == (verdict, forgotten)
-    assert [excuse.kind for excuse in record.excuses] == excuses
+    assert [exemption.kind for exemption in record.excuses] == excuses

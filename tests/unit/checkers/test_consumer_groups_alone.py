@@ -88,7 +88,7 @@ def test_a_partition_that_the_group_never_gets_again_is_a_stall_without_an_end()
 def test_a_member_that_is_busy_with_old_messages_of_another_partition_is_no_stall():
     story = consumed(lambda second, partition: True, handling_ns=2500 * MS)
     groups, record = stalls(story)
-    assert (groups, {excuse.kind for excuse in record.excuses}) == ([], {"backlog"})
+    assert (groups, {exemption.kind for exemption in record.excuses}) == ([], {"backlog"})
     assert judge(story.events, only=["C14"]).summary.consumer_standstill_s is None
 
 

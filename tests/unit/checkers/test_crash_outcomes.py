@@ -7,7 +7,7 @@ import pytest
 from checkers.checks.soundness.processes_healthy import check_process_health
 from checkers.declarations.claims import Claims, Limit, Repair
 from checkers.facts.facts import gather
-from checkers.facts.faults.crash_outcomes import Excuse, crash_outcomes
+from checkers.facts.faults.crash_outcomes import Exemption, crash_outcomes
 from checkers.judging.judgement import judge
 from checkers.node_logs.traces import AFTER_CRASH, Recognized
 from checkers.report.terminal import render_text
@@ -75,42 +75,42 @@ def findings(story):
 
 
 def excuses(story):
-    return [outcome.excuse for outcome in crash_outcomes(gather(story.history()))]
+    return [outcome.exemption for outcome in crash_outcomes(gather(story.history()))]
 
 
 @pytest.mark.parametrize(
-    ("claims", "kinds", "line", "excuse"),
+    ("claims", "kinds", "line", "exemption"),
     [
         ({}, ["kill"], "", None),
-        ({}, ["power"], "", Excuse.NO_SYNC),
-        ({}, ["power", "kill"], "", Excuse.NO_SYNC),
+        ({}, ["power"], "", Exemption.NO_SYNC),
+        ({}, ["power", "kill"], "", Exemption.NO_SYNC),
         (DURABLE, ["power"], "", None),
         ({"metadata_synced": True}, ["power"], "", None),
         (DURABLE | {"metadata_synced": False}, ["power"], "", None),
-        (DURABLE | {"repairs": [REPAIR]}, ["power"], "a bad tail", Excuse.REPAIR),
+        (DURABLE | {"repairs": [REPAIR]}, ["power"], "a bad tail", Exemption.REPAIR),
         (DURABLE | {"repairs": [REPAIR]}, ["power"], "a bad head", None),
         (DURABLE | {"repairs": [REPAIR]}, ["kill"], "a bad tail", None),
-        (DURABLE, ["corrupt", "kill"], "", Excuse.PLAN),
-        (DURABLE, ["disk", "kill"], "", Excuse.PLAN),
-        (DURABLE, ["destroy"], "", Excuse.PLAN),
+        (DURABLE, ["corrupt", "kill"], "", Exemption.PLAN),
+        (DURABLE, ["disk", "kill"], "", Exemption.PLAN),
+        (DURABLE, ["destroy"], "", Exemption.PLAN),
         (DURABLE, ["pause", "kill"], "", None),
     ],
 )
-def test_a_failed_start_is_a_violation_unless_it_has_an_excuse(claims, kinds, line, excuse):
+def test_a_failed_start_is_a_violation_unless_it_has_an_excuse(claims, kinds, line, exemption):
     story = story_with(claims)
     fail_to_start(story, [fault(story, kind) for kind in kinds][-1], line)
-    assert excuses(story) == [excuse]
-    assert findings(story) == {"failed-start": Severity.UNDECIDED if excuse else Severity.VIOLATION}
+    assert excuses(story) == [exemption]
+    assert findings(story) == {"failed-start": Severity.UNDECIDED if exemption else Severity.VIOLATION}
 
 
-@pytest.mark.parametrize(("kind", "excuse"), [("power", None), ("destroy", None), ("corrupt", Excuse.PLAN)])
-def test_only_changed_bytes_excuse_a_node_that_has_served_since(kind, excuse):
+@pytest.mark.parametrize(("kind", "exemption"), [("power", None), ("destroy", None), ("corrupt", Exemption.PLAN)])
+def test_only_changed_bytes_excuse_a_node_that_has_served_since(kind, exemption):
     story = story_with({})
     fault(story, kind)
     status = {"node": NODE, "answered": True, "role": "leader", "ready": True, "t_asked": story.now}
     story.add("lab", "info", "status", status)
     fail_to_start(story, fault(story, "kill"))
-    assert excuses(story) == [excuse]
+    assert excuses(story) == [exemption]
 
 
 @pytest.mark.parametrize(
@@ -160,33 +160,33 @@ def test_a_bound_and_a_run_of_an_earlier_release_take_no_excuse(meta, is_recorde
 
 
 @pytest.mark.parametrize(
-    ("claims", "kinds", "missing", "excuse"),
+    ("claims", "kinds", "missing", "exemption"),
     [
         (DURABLE, ["kill"], "vanished-topic", None),
         (DURABLE, ["power"], "vanished-group", None),
         ({"written": True}, ["kill"], "vanished-topic", None),
-        ({"written": True}, ["power", "kill"], "vanished-topic", Excuse.NO_SYNC),
-        ({}, ["kill"], "vanished-topic", Excuse.NOT_DURABLE),
+        ({"written": True}, ["power", "kill"], "vanished-topic", Exemption.NO_SYNC),
+        ({}, ["kill"], "vanished-topic", Exemption.NOT_DURABLE),
         ({"metadata_synced": False}, ["kill"], "vanished-topic", None),
-        (DURABLE | {"metadata_synced": False}, ["power"], "vanished-topic", Excuse.NO_SYNC),
+        (DURABLE | {"metadata_synced": False}, ["power"], "vanished-topic", Exemption.NO_SYNC),
         ({"metadata_synced": True}, ["power"], "vanished-topic", None),
-        (DURABLE | {"replicas": 3}, ["kill"], "vanished-group", Excuse.NOT_DURABLE),
-        (DURABLE | {"idle_limit": Limit("expires", age_s=1)}, ["kill"], "vanished-topic", Excuse.NOT_DURABLE),
-        (DURABLE | {"groups_expire": True}, ["kill"], "vanished-group", Excuse.NOT_DURABLE),
+        (DURABLE | {"replicas": 3}, ["kill"], "vanished-group", Exemption.NOT_DURABLE),
+        (DURABLE | {"idle_limit": Limit("expires", age_s=1)}, ["kill"], "vanished-topic", Exemption.NOT_DURABLE),
+        (DURABLE | {"groups_expire": True}, ["kill"], "vanished-group", Exemption.NOT_DURABLE),
         (DURABLE | {"groups_expire": True}, ["kill"], "vanished-topic", None),
-        (DURABLE, ["kill", "command"], "vanished-group", Excuse.COMMAND),
+        (DURABLE, ["kill", "command"], "vanished-group", Exemption.COMMAND),
         (DURABLE, ["command", "kill"], "vanished-topic", None),
-        (DURABLE, ["kill", "destroy"], "vanished-topic", Excuse.PLAN),
-        (DURABLE, ["add", "kill"], "vanished-topic", Excuse.TOLERATED_FAULT),
+        (DURABLE, ["kill", "destroy"], "vanished-topic", Exemption.PLAN),
+        (DURABLE, ["add", "kill"], "vanished-topic", Exemption.TOLERATED_FAULT),
     ],
 )
-def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds, missing, excuse):
+def test_what_has_vanished_is_a_violation_unless_it_has_an_excuse(claims, kinds, missing, exemption):
     story = story_with(claims)
     for kind in kinds:
         fault(story, kind)
     vanish(story, missing)
-    assert excuses(story) == [excuse]
-    assert findings(story) == {missing: Severity.NOTE if excuse else Severity.VIOLATION}
+    assert excuses(story) == [exemption]
+    assert findings(story) == {missing: Severity.NOTE if exemption else Severity.VIOLATION}
 
 
 @pytest.mark.parametrize(
@@ -207,7 +207,7 @@ def test_a_command_excuses_a_vanished_group_only_if_it_has_deleted_the_topic(ste
     fault(story, "kill")
     vanish(story, "vanished-group")
     record = check_process_health(gather(story.history()))
-    assert [(excuse.kind, excuse.holds) for excuse in record.excuses] == [(kind, holds)]
+    assert [(exemption.kind, exemption.holds) for exemption in record.excuses] == [(kind, holds)]
     assert bool(record.valid) is holds
 
 
@@ -281,7 +281,7 @@ def test_a_crash_accounts_for_each_group_that_it_took():
     create_groups(story, "g", "h")
     fault(story, "power")
     create_groups(story, "g", "h")
-    assert excuses(story) == [Excuse.NO_SYNC, Excuse.NO_SYNC]
+    assert excuses(story) == [Exemption.NO_SYNC, Exemption.NO_SYNC]
     assert check_process_health(gather(story.history())).valid is Validity.VALID
 
 

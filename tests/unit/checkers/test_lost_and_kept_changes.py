@@ -124,7 +124,7 @@ def test_a_lock_has_expired_if_a_younger_one_has_without_a_fault(tmp_path, decla
     after = f"call acquire mode=keep; call acquire key=b mode=keep; wait {other_lock_s} s"
     verdict = verdict_of(tmp_path, f"mutex {declared}", before, after, "call acquire key=b round=1")
     record = verdict.record("operations-linearizable")
-    assert (record.valid.word, {excuse.kind for excuse in record.excuses}) == (expected, {"lease"})
+    assert (record.valid.word, {exemption.kind for exemption in record.excuses}) == (expected, {"lease"})
 
 
 @pytest.mark.parametrize(

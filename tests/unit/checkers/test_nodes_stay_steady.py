@@ -181,7 +181,7 @@ def test_growth_is_held_against_our_nodes_alone_above_so_many_operations_and_whe
     for more in ({"fault": "kill", "fault_s": (1, 20)}, {"system": "rocketmq"}):
         record = steady(**leak, **more)
         assert (record.valid, record.counts["file-growth (note)"]) == (Validity.VALID, 1)
-        assert [excuse.kind for excuse in record.excuses] == (["disturbed-nodes"] if "fault" in more else [])
+        assert [exemption.kind for exemption in record.excuses] == (["disturbed-nodes"] if "fault" in more else [])
     assert steady(**leak, fault="clock").valid is Validity.INVALID
 
 

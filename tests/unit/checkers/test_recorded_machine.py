@@ -15,8 +15,8 @@ from checkers.facts.facts import gather
 from checkers.facts.machine.overload import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.observations import sampling_gaps
 from checkers.judging.judgement import judge
-from checkers.judging.run_excuses import judge_with_stalls
-from checkers.results.excuses import ExcuseKind
+from checkers.judging.run_exemptions import judge_with_stalls
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.remarks import Figure, RemarkKind
 from checkers.results.verdict import Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory
@@ -62,9 +62,9 @@ class Run(RaftStory):
 def test_a_silence_in_a_stall_is_excused_with_its_evidence(kind):
     facts = Run().until(6).stalled(14, kind).until(20).facts()
     record = judge_with_stalls(check_progress, facts)
-    (excuse,) = record.excuses
-    assert (record.valid, excuse.kind) == (Validity.VALID, ExcuseKind.MACHINE_STALL)
-    assert excuse.evidence == (facts.history.lab("machine-stall")[0].index,)
+    (exemption,) = record.excuses
+    assert (record.valid, exemption.kind) == (Validity.VALID, ExemptionKind.MACHINE_STALL)
+    assert exemption.evidence == (facts.history.lab("machine-stall")[0].index,)
     assert machine_remark(facts).figures == (Figure.LATENCY, Figure.RATE)
 
 

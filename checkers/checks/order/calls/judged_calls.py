@@ -30,7 +30,7 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.history.calls import CALL, calls_of_load, is_of_load, kept_key_in
 from checkers.linearizability.decision import Decision, grown_budget
 from checkers.linearizability.formats.calls import Call
-from checkers.linearizability.formats.kept_locks import disturbs_until, expiry_excuses
+from checkers.linearizability.formats.kept_locks import disturbs_until, expiry_exemptions
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
 from checkers.linearizability.formats.shapes import STORING
@@ -77,7 +77,7 @@ def judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
     _doubt_unread_keys(facts, calls, traits, findings)
     if facts.faults and traits.has_kept_keys and not traits.can_read_back:
         findings.doubt(CANNOT_READ_BACK)
-    findings.excuses += expiry_excuses(facts.history)
+    findings.excuses += expiry_exemptions(facts.history)
     findings.mode = summary.model  # the report shows the model's name as the check's mode
     findings.counts.update(operations=len(calls), succeeded=summary.succeeded, keys=summary.keys)
     findings.details["result"] = msgspec.to_builtins(summary)
@@ -299,9 +299,9 @@ def _faults_during(facts: Facts, begin: int, end: int) -> tuple[str, ...]:
 
 
 def _report_missing_kept_keys(kept: KeptKeys, findings: Findings) -> None:
-    """Add the excuse for the kept keys that are missing, or else report the unreadable ones as undecided."""
-    if kept.excuse is not None:
-        findings.excuses.append(kept.excuse)
+    """Add the exemption for the kept keys that are missing, or else report the unreadable ones as undecided."""
+    if kept.exemption is not None:
+        findings.excuses.append(kept.exemption)
     if names := kept.unread_names():
         text = f"no read succeeded for {many(len(names), 'key')} that the lab wrote: {joined(names, _MAX_KEYS_IN_TEXT)}"
         findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_MAX_KEYS_IN_RECORD])))

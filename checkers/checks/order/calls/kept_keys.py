@@ -20,7 +20,7 @@ from checkers.linearizability.formats.calls import Call
 from checkers.linearizability.formats.kept_locks import disturbs_until
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model
 from checkers.linearizability.formats.recording import OK
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
 from checkers.text.formatting import many
 
 EXPIRY_MARGIN_NS: Final = 1_000_000_000
@@ -58,10 +58,10 @@ class KeptKey:
 
 @dataclass(frozen=True, slots=True)
 class KeptKeys:
-    """The kept keys of a run that may expire, with an `excuse` if some are missing without a fault."""
+    """The kept keys of a run that may expire, with an `exemption` if some are missing without a fault."""
 
     keys: Sequence[KeptKey] = ()
-    excuse: Excuse | None = None
+    exemption: Exemption | None = None
 
     def calls_to_judge(self, calls: Sequence[Call]) -> Sequence[Call]:
         """Return the calls without those on excused keys."""
@@ -72,11 +72,11 @@ class KeptKeys:
         return self._without(calls, self.keys)
 
     def unread_names(self) -> list[str]:
-        """Return the keys that could not be read, and have no excuse."""
-        return [] if self.excuse else [key.name for key in self.keys if key.state is KeyState.UNREADABLE]
+        """Return the keys that could not be read, and have no exemption."""
+        return [] if self.exemption else [key.name for key in self.keys if key.state is KeyState.UNREADABLE]
 
     def _without(self, calls: Sequence[Call], keys: Sequence[KeptKey]) -> Sequence[Call]:
-        if self.excuse is None:
+        if self.exemption is None:
             return calls
         lines = {call.line for key in keys for call in key.calls}
         return [call for call in calls if call.line not in lines]
@@ -89,7 +89,7 @@ def kept_keys_of(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> Ke
         return KeptKeys()
     rounds = {event.index + 1: event.round for event in facts.history.lab(CALL) if event.round}
     keys = list(read_kept_keys(calls, rounds, model, traits, facts.history.meta.run))
-    return KeptKeys(keys, _excuse(facts, keys, rounds))
+    return KeptKeys(keys, _exemption(facts, keys, rounds))
 
 
 def read_kept_keys(
@@ -153,8 +153,8 @@ def _is_outlasted(missing: KeptKey, keys: Sequence[KeptKey]) -> bool:
     return any(key.state is KeyState.PRESENT and key.age_ns >= missing.age_ns + EXPIRY_MARGIN_NS for key in keys)
 
 
-def _excuse(facts: Facts, keys: Sequence[KeptKey], rounds: Mapping[int, int]) -> Excuse | None:
-    """Return the excuse for the missing keys, if each way in which they are missing also occurs without a fault."""
+def _exemption(facts: Facts, keys: Sequence[KeptKey], rounds: Mapping[int, int]) -> Exemption | None:
+    """Return the exemption for the missing keys, if each way in which they are missing also occurs without a fault."""
     missing = _missing(keys)
     faults = {key.name: _faults_in_lifetime(facts, key) for key in missing}
     witnesses = [
@@ -170,8 +170,8 @@ def _excuse(facts: Facts, keys: Sequence[KeptKey], rounds: Mapping[int, int]) ->
         key for key in missing if _is_outlasted(key, keys) or (key.state is KeyState.UNREADABLE and were_readable)
     ]
     outcome = "vanished" if has_vanished else "could not be read"
-    return Excuse(
-        kind=ExcuseKind.KEPT_KEY,
+    return Exemption(
+        kind=ExemptionKind.KEPT_KEY,
         source="the system's behaviour without faults",
         harm=f"{many(len(missing), 'key')} that the lab wrote, and that {outcome}",
         evidence=tuple(key.calls[-1].line - 1 for key in witnesses[:LISTED]),

@@ -42,8 +42,8 @@ def verdict_sentence(assessment: Assessment) -> str:
     reason = headline_facts(assessment).reason
     table = Table(assessment.rows)
     if table.losing and reason is not VerdictReason.LOSS_BY_PROGRAMS:
-        excuse = "" if reason is VerdictReason.LOSS else ", which the exit code ignores"
-        return f"Messages were lost {_loss_extent_phrase(assessment.candidates)}{excuse}."
+        exemption = "" if reason is VerdictReason.LOSS else ", which the exit code ignores"
+        return f"Messages were lost {_loss_extent_phrase(assessment.candidates)}{exemption}."
     text = summary.headline(assessment) if len(assessment.candidates) == 1 else summary.reason_text(assessment)
     program_rows = [row for candidate in assessment.candidates for row in _unpromised_program_rows(candidate)]
     unpromised = [*table.lucky, *(row for row in program_rows if row not in table.lucky)]

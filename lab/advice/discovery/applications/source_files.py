@@ -143,10 +143,10 @@ def all_places(
             continue
         line = 1
         counted_to = 0
-        excuses = [found.span() for excuse in unless for found in re.finditer(excuse, file.code)]
+        exemptions = [found.span() for exemption in unless for found in re.finditer(exemption, file.code)]
         for match in compiled.finditer(file.code):
             rest = _REST_OF_EXPRESSION.match(file.code, match.end()) or match
-            if any(start < rest.end() and match.start() < end for start, end in excuses):
+            if any(start < rest.end() and match.start() < end for start, end in exemptions):
                 continue
             position = match.end() if at_end else match.start()
             line += file.code.count("\n", counted_to, position)

@@ -126,7 +126,7 @@ def test_which_faults_a_replicated_message_was_promised_to_survive(group, faults
 
 
 @pytest.mark.parametrize(
-    ("other", "served", "claims", "excuse"),
+    ("other", "served", "claims", "exemption"),
     [
         (fault("corrupt", B), 0, {}, None),
         (fault("corrupt", A, at=(30, 31, 32, 33)), 0, {}, "plan"),
@@ -141,13 +141,13 @@ def test_which_faults_a_replicated_message_was_promised_to_survive(group, faults
         (fault("power", A), 0, {"synced": True}, None),
     ],
 )
-def test_only_harm_to_its_own_store_excuses_a_failed_start(other, served, claims, excuse):
+def test_only_harm_to_its_own_store_excuses_a_failed_start(other, served, claims, exemption):
     phrases = f"at 20 s; lab crash node={A} fault=kill@10; at 30 s; lab failed-start node={A}"
     faults = [fault("power", C), fault("kill", A), other]
     (outcome,) = crash_outcomes(
         facts_of(phrases, faults, [status(A, 0), status(A, served)], claims={"synced": False} | claims)
     )
-    assert outcome.excuse == excuse
+    assert outcome.exemption == exemption
 
 
 @pytest.mark.parametrize(
@@ -169,7 +169,7 @@ def test_a_failed_start_follows_the_crashes_since_the_node_last_served(served, n
 
 
 @pytest.mark.parametrize(
-    ("missing", "kind", "claims", "excuse"),
+    ("missing", "kind", "claims", "exemption"),
     [
         ("topic", "power", {}, None),
         ("topic", "add", {}, "tolerated-fault"),
@@ -186,16 +186,16 @@ def test_a_failed_start_follows_the_crashes_since_the_node_last_served(served, n
         ("group", "kill", {"groups_expire": True}, "not-durable"),
     ],
 )
-def test_what_excuses_a_topic_or_a_group_that_has_vanished(missing, kind, claims, excuse):
+def test_what_excuses_a_topic_or_a_group_that_has_vanished(missing, kind, claims, exemption):
     crashes = f"lab crash node={B} fault=x; at 20 s; lab crash node={A} fault={kind}@10"
     facts = facts_of(
         f"{crashes}; lab vanished node={A} missing=vanished-{missing} name=t", [FIRST, fault(kind, A)], claims=claims
     )
-    assert [outcome.excuse for outcome in crash_outcomes(facts)] == [excuse]
+    assert [outcome.exemption for outcome in crash_outcomes(facts)] == [exemption]
 
 
 @pytest.mark.parametrize(
-    ("damaged", "successor", "excuse", "verdict"),
+    ("damaged", "successor", "exemption", "verdict"),
     [
         ([], "majority", None, "invalid"),
         ([A], "majority", "plan", "valid"),
@@ -206,12 +206,12 @@ def test_what_excuses_a_topic_or_a_group_that_has_vanished(missing, kind, claims
     ],
 )
 def test_other_disks_excuse_a_vanished_topic_only_if_its_group_cannot_do_without_them(
-    damaged, successor, excuse, verdict
+    damaged, successor, exemption, verdict
 ):
     phrases = f"at 20 s; lab crash node={A} fault=kill@10; lab vanished node={A} missing=vanished-topic name=t"
     faults = [*(fault("disk", node, at=(1, 2, 3, 4)) for node in damaged), fault("kill", A)]
     facts = facts_of(phrases, faults, claims={"successor": successor})
-    assert [outcome.excuse for outcome in crash_outcomes(facts)] == [excuse]
+    assert [outcome.exemption for outcome in crash_outcomes(facts)] == [exemption]
     assert check_process_health(facts).valid.word == verdict
 
 

@@ -18,7 +18,7 @@ from lab.systems.rocketmq.clients import process
 from lab.systems.system_files.load_clients import clients
 from lab.systems.system_files.load_clients.connection import Connection
 from lab.systems.system_files.system_file import CallFailedError
-from tests.model.excuses import judged_run
+from tests.model.exemptions import judged_run
 from tests.model.power_cut import POWER_CUT
 from tests.simulated import SMALL, simulate
 

@@ -97,7 +97,7 @@ def test_each_flaw_has_its_own_finding(tmp_path, load, flaws, kinds):
     assert kinds_found(verdict) == kinds
     assert verdict.valid is (Validity.VALID if kinds == {"repeated"} else Validity.INVALID)
     if kinds == {"repeated"}:
-        assert {excuse.kind for excuse in verdict.excuses} == {"repeated-release"}
+        assert {exemption.kind for exemption in verdict.excuses} == {"repeated-release"}
 
 
 @pytest.mark.slow
@@ -106,7 +106,7 @@ def test_a_wrong_clock_of_the_leader_excuses_the_messages_that_it_releases_early
     clock = {"kind": f"clock:leader,step={step}", "at": "3s", "for": "2s"}
     verdict = simulate(tables({"workload": "timers", "delay_by": delay_by}, fault=[clock]), tmp_path).verdict
     assert verdict.valid is Validity.VALID, verdict.why
-    assert "clock" in {excuse.kind for excuse in verdict.excuses}
+    assert "clock" in {exemption.kind for exemption in verdict.excuses}
 
 
 @pytest.mark.parametrize(

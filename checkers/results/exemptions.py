@@ -3,8 +3,8 @@
 For example, a trim with `may_remove` explains why 123 messages are gone. It holds if the topic lacked them right after
 the trim. If they were still there and a kill followed, the kill is a *rival*, and the run is unknown.
 
-An excuse names the messages or the time that it covers, and the events that are its evidence. It holds only with
-evidence and without a rival. A check whose result needs an excuse that does not hold is unknown.
+An exemption names the messages or the time that it covers, and the events that are its evidence. It holds only with
+evidence and without a rival. A check whose result needs an exemption that does not hold is unknown.
 """
 
 from enum import StrEnum
@@ -15,11 +15,11 @@ import msgspec
 from checkers.text.formatting import joined
 
 LISTED: Final = 32
-"""An excuse lists at most so many of its messages, and of its events."""
+"""An exemption lists at most so many of its messages, and of its events."""
 
 
-class ExcuseKind(StrEnum):
-    """What an excuse allows, and on which evidence. The reference prints the first sentence of each."""
+class ExemptionKind(StrEnum):
+    """What an exemption allows, and on which evidence. The reference prints the first sentence of each."""
 
     MAY_REMOVE = "may-remove"
     """Messages are gone that a recorded command was allowed to remove. If another step could have lost them, the
@@ -36,7 +36,7 @@ class ExcuseKind(StrEnum):
     GRACE_PERIOD = "grace-period"
     """A group serves nobody during the grace period after the start of the load, a fault or a healing."""
     DEGRADED_NODE = "degraded-node"
-    """Sends go unanswered between quick answers while a node has a slight fault. This excuse never holds."""
+    """Sends go unanswered between quick answers while a node has a slight fault. This exemption never holds."""
     IDLE_TIME = "idle-time"
     """No acknowledgement is owed during a proven step `idle`, in which no send began."""
     NO_CONSUMER = "no-consumer"
@@ -48,7 +48,7 @@ class ExcuseKind(StrEnum):
     """The final read leaves out a node that a proven fault has destroyed or removed."""
     CRASH_DAMAGE = "crash-damage"
     """A node does not start, or a topic or a group has vanished, and the plan or the settings account for it.
-    `checkers.facts.faults.crash_outcomes.Excuse` has the cases. A failed start still leaves the run unknown."""
+    `checkers.facts.faults.crash_outcomes.Exemption` has the cases. A failed start still leaves the run unknown."""
     NODE_EXIT = "node-exit"
     """A node exits while its disk fails or its memory is limited, or a user's fault ends it. A supervised node may exit
     during or shortly after any fault that may have disturbed it."""
@@ -109,25 +109,25 @@ class ExcuseKind(StrEnum):
 
 
 _REMEDY_BY_KIND: Final = {
-    ExcuseKind.MAY_REMOVE: "Run again without that command.",
-    ExcuseKind.RETENTION: "Run again without that limit.",
-    ExcuseKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
-    ExcuseKind.LEASE: "Set locks_expire in the workload to the lease in seconds.",
-    ExcuseKind.KEPT_KEY: "Set kept_keys in the workload: True if such keys must last, or else False.",
-    ExcuseKind.DISTURBED_NODES: "Run again without faults.",
-    ExcuseKind.CLOCK: "Run again without that step.",
-    ExcuseKind.PREFETCH: "Run again with that fault alone, and with consumers that have no backlog.",
-    ExcuseKind.OLDER_COMMIT: "Run again with one consumer.",
-    ExcuseKind.CRASH_DAMAGE: "Run again with the crash alone.",
-    ExcuseKind.COMMAND: "Run again without that command.",
+    ExemptionKind.MAY_REMOVE: "Run again without that command.",
+    ExemptionKind.RETENTION: "Run again without that limit.",
+    ExemptionKind.DEGRADED_NODE: "Run again without that fault, or with `pause` in its place.",
+    ExemptionKind.LEASE: "Set locks_expire in the workload to the lease in seconds.",
+    ExemptionKind.KEPT_KEY: "Set kept_keys in the workload: True if such keys must last, or else False.",
+    ExemptionKind.DISTURBED_NODES: "Run again without faults.",
+    ExemptionKind.CLOCK: "Run again without that step.",
+    ExemptionKind.PREFETCH: "Run again with that fault alone, and with consumers that have no backlog.",
+    ExemptionKind.OLDER_COMMIT: "Run again with one consumer.",
+    ExemptionKind.CRASH_DAMAGE: "Run again with the crash alone.",
+    ExemptionKind.COMMAND: "Run again without that command.",
 }
 
 
-class Excuse(msgspec.Struct, frozen=True, kw_only=True):
-    """One use of an excuse by a check."""
+class Exemption(msgspec.Struct, frozen=True, kw_only=True):
+    """One use of an exemption by a check."""
 
-    kind: ExcuseKind
-    source: str  # the step or setting that gives the excuse, as sentences name it
+    kind: ExemptionKind
+    source: str  # the step or setting that gives the exemption, as sentences name it
     harm: str  # what would be a violation without it, likewise
     evidence: tuple[int, ...]  # indices of events
     steps: tuple[str, ...] = ()  # the ids of the steps in `source`
@@ -138,7 +138,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def holds(self) -> bool:
-        """Whether the excuse is accepted: it has evidence, and no other step could have done the harm."""
+        """Whether the exemption is accepted: it has evidence, and no other step could have done the harm."""
         return bool(self.evidence) and not self.rivals
 
     @property
@@ -147,7 +147,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
 
         If evidence is lacking, or other steps (`rivals`) may be the cause, it says so and suggests how to find out.
         """
-        if self.holds and self.kind is ExcuseKind.NO_PROMISE:
+        if self.holds and self.kind is ExemptionKind.NO_PROMISE:
             return f"{self.harm} is allowed, since the system never promised to prevent that"
         if self.holds:
             return f"{self.source} excuses {self.harm}"
@@ -167,7 +167,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.kind}{when}: {self.text} ({'event' if len(self.evidence) == 1 else 'events'} {events})"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the excuse as plain JSON values."""
+        """Return the exemption as plain JSON values."""
         return {**msgspec.json.decode(msgspec.json.encode(self)), "holds": self.holds, "text": self.text}
 
 

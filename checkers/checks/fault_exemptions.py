@@ -2,23 +2,23 @@
 
 from collections.abc import Iterable, Sequence
 
-from checkers.checks.noted_excuses import merged_excuses
+from checkers.checks.noted_exemptions import merged_exemptions
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import TAKES_STORE
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.leaders.leaderships import leaderships
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
 from checkers.results.verdict import Anomaly, Findings
 from checkers.text.formatting import joined
 
 
-def excuse_by_faults(kind: ExcuseKind, finding: str, faults: Sequence[RecordedFault]) -> Excuse | None:
-    """Return the excuse that `faults` give a finding; None without any. Only proven faults are its evidence."""
+def exemption_by_faults(kind: ExemptionKind, finding: str, faults: Sequence[RecordedFault]) -> Exemption | None:
+    """Return the exemption that `faults` give a finding; None without any. Only proven faults are its evidence."""
     if not faults:
         return None
     steps = tuple(fault.id for fault in faults)
     evidence = [index for fault in faults if fault.is_injection_proven for index in fault.ops]
-    return Excuse(
+    return Exemption(
         kind=kind,
         source=f"the step {steps[0]}" if len(steps) == 1 else f"one of the steps {joined(steps, 3)}",
         harm=finding,
@@ -32,15 +32,15 @@ def store_losses(facts: Facts, node: str) -> list[RecordedFault]:
     return [fault for fault in facts.faults if fault.has(*TAKES_STORE) and node in fault.targets]
 
 
-def report_unless_excused(facts: Facts, findings: Findings, judged: Iterable[tuple[Anomaly, Excuse | None]]) -> None:
-    """Add each violation without an excuse to `findings`, and the merged excuses of the others."""
+def report_unless_excused(facts: Facts, findings: Findings, judged: Iterable[tuple[Anomaly, Exemption | None]]) -> None:
+    """Add each violation without an exemption to `findings`, and the merged exemptions of the others."""
     excused = []
-    for violation, excuse in judged:
-        if excuse is None:
+    for violation, exemption in judged:
+        if exemption is None:
             findings.found(violation)
         else:
-            excused.append((violation, excuse))
-    findings.excuses += merged_excuses(facts, excused)
+            excused.append((violation, exemption))
+    findings.excuses += merged_exemptions(facts, excused)
 
 
 # --- Tells the faults of followers and name servers from those that can have changed what a leader does.

@@ -7,13 +7,13 @@ from typing import Final
 import msgspec
 
 from checkers.facts.facts import Facts
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.verdict import Anomaly, Record, Severity
 
-_FINDING_TYPES_BY_EXCUSE: Final = {
-    ExcuseKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
-    ExcuseKind.RETRY: ("retry-duplicate", "nonmonotonic-send"),
-    ExcuseKind.NO_PROMISE: (
+_FINDING_TYPES_BY_EXEMPTION: Final = {
+    ExemptionKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
+    ExemptionKind.RETRY: ("retry-duplicate", "nonmonotonic-send"),
+    ExemptionKind.NO_PROMISE: (
         "forgotten-acknowledgement",
         "impossible-ack-weak",
         "inconsistent-offsets",
@@ -27,27 +27,27 @@ _FINDING_TYPES_BY_EXCUSE: Final = {
         "vanished",
     ),
 }
-_REASON_BY_EXCUSE: Final = {
-    ExcuseKind.NODE_EXIT: "a fault at that time",
-    ExcuseKind.RETRY: "a repeated send",
-    ExcuseKind.REPEATED_RELEASE: "the broker's at-least-once release of held messages",
-    ExcuseKind.NO_PROMISE: "the lack of a promise",
+_REASON_BY_EXEMPTION: Final = {
+    ExemptionKind.NODE_EXIT: "a fault at that time",
+    ExemptionKind.RETRY: "a repeated send",
+    ExemptionKind.REPEATED_RELEASE: "the broker's at-least-once release of held messages",
+    ExemptionKind.NO_PROMISE: "the lack of a promise",
 }
 
 
-def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
-    """Yield a summary (`Excuse`) for each type of finding that a check tolerated, such as duplicates after retries.
+def noted_exemptions(facts: Facts, record: Record) -> Iterator[Exemption]:
+    """Yield an `Exemption` for each type of finding that a check tolerated, such as duplicates after retries.
 
     `record` is the check's result, in which tolerated findings have the severity NOTE. Only those with events as
     evidence (`ops`) count.
     """
     notes = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.NOTE and anomaly.ops]
-    for excuse_kind, finding_types in _FINDING_TYPES_BY_EXCUSE.items():
+    for exemption_kind, finding_types in _FINDING_TYPES_BY_EXEMPTION.items():
         for finding_type in finding_types:
             notes_of_type = [note for note in notes if note.type == finding_type]
             if notes_of_type:
-                is_by_broker = excuse_kind is ExcuseKind.RETRY and _has_copies_of_broker(facts, notes_of_type)
-                kind = ExcuseKind.REPEATED_RELEASE if is_by_broker else excuse_kind
+                is_by_broker = exemption_kind is ExemptionKind.RETRY and _has_copies_of_broker(facts, notes_of_type)
+                kind = ExemptionKind.REPEATED_RELEASE if is_by_broker else exemption_kind
                 yield _summarize_notes(facts, record, kind, notes_of_type)
 
 
@@ -60,17 +60,17 @@ def _has_copies_of_broker(facts: Facts, duplicates: list[Anomaly]) -> bool:
     return any(repeated.isdisjoint(duplicate.values) for duplicate in duplicates)
 
 
-def merged_excuses(facts: Facts, excused: Iterable[tuple[Anomaly, Excuse]]) -> Iterator[Excuse]:
-    """Merge the excuses of single findings that differ only in their evidence. Each result has the number of its
+def merged_exemptions(facts: Facts, excused: Iterable[tuple[Anomaly, Exemption]]) -> Iterator[Exemption]:
+    """Merge the exemptions of single findings that differ only in their evidence. Each result has the number of its
     findings, their messages and their span of time."""
-    by_reason: dict[tuple[Excuse, bool], list[tuple[Anomaly, Excuse]]] = {}
-    for finding, excuse in excused:
-        reason = msgspec.structs.replace(excuse, evidence=())
-        by_reason.setdefault((reason, excuse.holds), []).append((finding, excuse))
+    by_reason: dict[tuple[Exemption, bool], list[tuple[Anomaly, Exemption]]] = {}
+    for finding, exemption in excused:
+        reason = msgspec.structs.replace(exemption, evidence=())
+        by_reason.setdefault((reason, exemption.holds), []).append((finding, exemption))
     for (reason, _), alike in by_reason.items():
         values = dict.fromkeys(chain.from_iterable(finding.values for finding, _ in alike))
         events = [index for finding, _ in alike for index in finding.ops]
-        evidence = sorted({index for _, excuse in alike for index in excuse.evidence})
+        evidence = sorted({index for _, exemption in alike for index in exemption.evidence})
         yield msgspec.structs.replace(
             reason,
             harm=f"{len(alike):,} × {reason.harm}",
@@ -81,8 +81,8 @@ def merged_excuses(facts: Facts, excused: Iterable[tuple[Anomaly, Excuse]]) -> I
         )
 
 
-def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
-    """Summarize the findings of one type that a check tolerated, such as "3 × retry-duplicate", as an `Excuse`.
+def _summarize_notes(facts: Facts, record: Record, kind: ExemptionKind, examples: list[Anomaly]) -> Exemption:
+    """Summarize the findings of one type that a check tolerated, such as "3 × retry-duplicate", as an `Exemption`.
 
     The record counts all of them, but keeps only some `examples`. These give the evidence, and the span of time if
     none is left out.
@@ -93,9 +93,9 @@ def _summarize_notes(facts: Facts, record: Record, kind: ExcuseKind, examples: l
     values = tuple(chain.from_iterable(note.values for note in examples))
     first_ns = facts.history.time_of(events[0])
     last_ns = facts.history.time_of(events[-1])
-    return Excuse(
+    return Exemption(
         kind=kind,
-        source=_REASON_BY_EXCUSE[kind],  # why it is tolerated, such as "a repeated send"
+        source=_REASON_BY_EXEMPTION[kind],  # why it is tolerated, such as "a repeated send"
         harm=f"{count:,} × {finding_type} in {record.name}",
         evidence=tuple(events[:LISTED]),  # the report lists only the first few
         values=values[:LISTED],

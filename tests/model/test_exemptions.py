@@ -7,7 +7,7 @@ import pytest
 
 from tests.examples import sampled
 from tests.model.__main__ import lines_of_totals
-from tests.model.excuses import Pair, has_failed, judged_run, pair_of
+from tests.model.exemptions import Pair, has_failed, judged_run, pair_of
 from tests.model.power_cut import POWER_CUT, with_summary
 from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep, Defect, Fault
 from tests.model.truth import LOST

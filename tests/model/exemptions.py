@@ -1,4 +1,4 @@
-"""The property of all excuses: an added step that does nothing, or a limit that is reached only later, never makes a
+"""The property of all exemptions: an added step that does nothing, or a limit that is reached only later, never makes a
 run with real harm valid, and never makes a sound run invalid.
 
 An addition can shift the timing of a run, so each of the two runs is compared with its own record. The property

@@ -38,7 +38,7 @@ def test_a_node_forgets_its_vote_only_with_its_store(second_vote, finding, kind,
     ]
     record = check_leaders(facts_of(faults=faults, statuses=votes))
     assert record.counts[finding] == 2 - is_excused
-    assert [excuse.kind for excuse in record.excuses] == (["lost-store"] if is_excused else [])
+    assert [exemption.kind for exemption in record.excuses] == (["lost-store"] if is_excused else [])
 
 
 @pytest.mark.parametrize(
@@ -117,7 +117,7 @@ def test_a_name_server_that_was_down_meanwhile_is_not_measured(times, servers):
 def test_a_route_may_be_stale_only_around_a_fault_between_its_server_and_the_leader(window, is_exempt):
     phrases = f"c0 sends a: SEND_OK at 0; at 15 s; route {SERVERS[0]}: {B}; at 30 s; c0 sends b: SEND_OK at 1"
     record = check_routes(facts_of(phrases, [fault("starve", A, at=EARLY), window]))
-    assert [excuse.steps for excuse in record.excuses] == ([(window.id,)] if is_exempt else [])
+    assert [exemption.steps for exemption in record.excuses] == ([(window.id,)] if is_exempt else [])
     counts = record.counts
     assert (counts["exempt"], "stale-route" in counts, "unregistered-leader" in counts) == (
         is_exempt,

@@ -1,11 +1,11 @@
-"""The excuses for times without service and for notes, and how a verdict lists its excuses."""
+"""The exemptions for times without service and for notes, and how a verdict lists its exemptions."""
 
 import json
 
 import pytest
 
 from checkers.report.terminal import render_text
-from checkers.results.excuses import ExcuseKind
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.verdict import Validity, keeping
 from tests.unit.checkers.command_phrases import command, extent, judged, kill
 
@@ -19,7 +19,7 @@ def new_leader(at_s):
 
 
 def of_kind(verdict, kind):
-    return [excuse for excuse in verdict.excuses if excuse.kind is kind]
+    return [exemption for exemption in verdict.excuses if exemption.kind is kind]
 
 
 STALLS = {
@@ -46,8 +46,8 @@ STALLS = {
 @pytest.mark.parametrize(("steps", "holds", "rivals"), STALLS.values(), ids=STALLS)
 def test_a_command_excuses_a_stall_only_around_its_own_effect(steps, holds, rivals):
     verdict = judged(OUTAGE, *steps, only=["progress-with-quorum"])
-    (excuse,) = of_kind(verdict, ExcuseKind.COMMAND)
-    assert (excuse.steps, excuse.holds, excuse.rivals) == (("op",), holds, rivals)
+    (exemption,) = of_kind(verdict, ExemptionKind.COMMAND)
+    assert (exemption.steps, exemption.holds, exemption.rivals) == (("op",), holds, rivals)
     assert verdict.records[0].valid is (Validity.VALID if holds else Validity.UNKNOWN)
 
 
@@ -67,16 +67,16 @@ def test_a_command_excuses_an_exit_unless_a_fault_has_hit_that_node(node, valid)
 def test_a_grace_period_is_listed_if_it_has_prevented_a_stall(until_s, spans):
     load = f"run Raft; load until 15 s; inject kill broker-a-2; load until {until_s} s: failed; load until 30 s"
     verdict = judged(load, "heal kill; drain", only=["progress-with-quorum"])
-    excuses = of_kind(verdict, ExcuseKind.GRACE_PERIOD)
-    assert [excuse.span_s for excuse in excuses] == [pytest.approx(span, abs=0.5) for span in spans]
-    assert all(len(excuse.evidence) == 4 for excuse in excuses)
+    exemptions = of_kind(verdict, ExemptionKind.GRACE_PERIOD)
+    assert [exemption.span_s for exemption in exemptions] == [pytest.approx(span, abs=0.5) for span in spans]
+    assert all(len(exemption.evidence) == 4 for exemption in exemptions)
 
 
 @pytest.mark.parametrize(("verified", "steps"), [("true", [("idle",)]), ("false", [])])
 def test_only_a_proven_idle_step_is_an_excuse(verified, steps):
     idle = f"inject idle client-1 verified={verified}; at 15 s; heal idle"
     verdict = judged("run Raft; load until 5 s", idle, "load until 20 s; drain", only=["progress-with-quorum"])
-    assert [excuse.steps for excuse in of_kind(verdict, ExcuseKind.IDLE_TIME)] == steps
+    assert [exemption.steps for exemption in of_kind(verdict, ExemptionKind.IDLE_TIME)] == steps
 
 
 def received(messages):
@@ -107,38 +107,38 @@ def test_the_last_second_excuses_only_a_wait_for_a_redelivery_after_all_faults(s
         "at 30 s; c6 handles a@0 b@1: ok; drain: a@0 b@1 c@2",
         only=["recovery-time"],
     )
-    assert [excuse.holds for excuse in of_kind(verdict, ExcuseKind.LAST_SECOND)] == [True] * is_excused
+    assert [exemption.holds for exemption in of_kind(verdict, ExemptionKind.LAST_SECOND)] == [True] * is_excused
 
 
 @pytest.mark.parametrize(
     ("story", "kinds"),
     [
-        ("c0 sends a: SEND_OK at 1 attempts=2; drain: a@0 a@1", {ExcuseKind.RETRY}),
+        ("c0 sends a: SEND_OK at 1 attempts=2; drain: a@0 a@1", {ExemptionKind.RETRY}),
         ("c0 sends a: SEND_OK at 1; drain: a@0 a@1", set()),
-        ("c0 sends a: FLUSH_SLAVE_TIMEOUT at 0; drain top=1", {ExcuseKind.NO_PROMISE}),
+        ("c0 sends a: FLUSH_SLAVE_TIMEOUT at 0; drain top=1", {ExemptionKind.NO_PROMISE}),
         ("c0 sends a: SEND_OK at 0; c1 polls: a@0; drain top=1", set()),
-        ("inject destroy broker-a-1; drain excluded=broker-a-1", {ExcuseKind.EMPTIED_NODE}),
+        ("inject destroy broker-a-1; drain excluded=broker-a-1", {ExemptionKind.EMPTIED_NODE}),
         ("inject destroy broker-a-1 verified=false; drain excluded=broker-a-1", set()),
         ("inject kill broker-a-1; drain excluded=broker-a-1", set()),
         ("inject destroy broker-a-1; drain", set()),
     ],
 )
 def test_a_verdict_lists_what_it_has_let_pass(story, kinds):
-    assert {excuse.kind for excuse in judged(story, only=["acknowledged-survive"]).excuses} == kinds
+    assert {exemption.kind for exemption in judged(story, only=["acknowledged-survive"]).excuses} == kinds
 
 
 @pytest.mark.parametrize(("kept", "has_span"), [(1, False), (2, True)])
 def test_an_excuse_has_no_span_of_time_from_only_some_of_its_findings(kept, has_span):
     story = "c0 sends a: FLUSH_SLAVE_TIMEOUT at 0; c0 sends b: FLUSH_SLAVE_TIMEOUT at 1; drain top=2"
     with keeping(kept):
-        (excuse,) = judged(story, only=["acknowledged-survive"]).excuses
-    assert (excuse.span_s is not None) == has_span
+        (exemption,) = judged(story, only=["acknowledged-survive"]).excuses
+    assert (exemption.span_s is not None) == has_span
 
 
 @pytest.mark.parametrize("holds", [True, False])
 def test_the_json_and_the_text_report_list_the_excuses(holds):
     verdict = judged(OUTAGE, COMMAND, new_leader(17 if holds else 3), only=["progress-with-quorum"])
-    (listed,) = (excuse for excuse in json.loads(verdict.encode())["excuses"] if excuse["kind"] == "command")
+    (listed,) = (exemption for exemption in json.loads(verdict.encode())["excuses"] if exemption["kind"] == "command")
     assert (listed["steps"], listed["holds"], bool(listed["evidence"])) == (["op"], holds, holds)
     shown = render_text(verdict, width=500).partition("\nExcuses\n")[2]
     assert listed["text"] in shown
@@ -155,4 +155,4 @@ def test_a_shell_does_not_hide_unanswered_sends(leader_s, valid):
 def test_a_shell_does_not_hide_a_doubt():
     story = "run Raft; load until 10 s; at 20 s; load until 30 s; drain"
     assert judged(story, only=["progress-with-quorum"]).records[0].valid is Validity.UNKNOWN
-    assert [excuse.holds for excuse in judged(story, SHELL, only=["progress-with-quorum"]).excuses] == [False]
+    assert [exemption.holds for exemption in judged(story, SHELL, only=["progress-with-quorum"]).excuses] == [False]

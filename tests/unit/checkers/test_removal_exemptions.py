@@ -2,7 +2,7 @@
 
 import pytest
 
-from checkers.results.excuses import ExcuseKind
+from checkers.results.exemptions import ExemptionKind
 from checkers.results.verdict import Validity
 from tests.unit.checkers.command_phrases import command, extent, judged, kill
 
@@ -21,8 +21,10 @@ END = "group g; end"
 
 
 def removals(verdict):
-    """Return the steps, the number of messages and the rivals of each excuse for messages."""
-    return [(excuse.steps, excuse.messages, excuse.rivals) for excuse in verdict.excuses if excuse.messages]
+    """Return the steps, the number of messages and the rivals of each exemption for messages."""
+    return [
+        (exemption.steps, exemption.messages, exemption.rivals) for exemption in verdict.excuses if exemption.messages
+    ]
 
 
 def step(at_s, name="other", may_remove="nothing", lasts=0.1, exit_code=0):
@@ -95,7 +97,10 @@ def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(steps, 
 
 def test_a_trim_excuses_only_the_part_that_it_has_removed():
     verdict = judged(SYSTEM, A_AND_B, TRIM, extent(20.5, 1, 2), kill(30, 31), ONLY_C, END)
-    assert [(excuse.values, excuse.holds) for excuse in verdict.excuses] == [(("r/0/a",), True), (("r/0/b",), False)]
+    assert [(exemption.values, exemption.holds) for exemption in verdict.excuses] == [
+        (("r/0/a",), True),
+        (("r/0/b",), False),
+    ]
     assert verdict.excuses[1].text in verdict.summary.why
 
 
@@ -108,7 +113,7 @@ def test_a_trim_that_has_left_all_messages_does_not_excuse_a_later_hole(count, l
 @pytest.mark.parametrize(("counted_s", "holds"), [(19.9, False), (20.5, True)])
 def test_a_purge_does_not_hide_a_hole_from_before_it(counted_s, holds):
     verdict = judged(SYSTEM, A_AND_B, extent(counted_s, 0, 2, 1), TRIM, ONLY_C, END)
-    assert [excuse.holds for excuse in verdict.excuses] == [holds]
+    assert [exemption.holds for exemption in verdict.excuses] == [holds]
 
 
 def test_a_hole_from_before_a_trim_is_lost_if_an_older_message_has_stayed():
@@ -136,11 +141,11 @@ def test_what_an_extent_lacks_before_the_command_is_lost():
 
 def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence():
     verdict = judged(SYSTEM, A_AND_B, step(10, may_remove="all"), extent(11, 0, 2), BEFORE, TRIM, EMPTIED, ONLY_C, END)
-    (excuse,) = verdict.excuses
-    assert (excuse.kind, excuse.steps) == (ExcuseKind.MAY_REMOVE, ("trim",))
-    begin, end, *extents = excuse.evidence
+    (exemption,) = verdict.excuses
+    assert (exemption.kind, exemption.steps) == (ExemptionKind.MAY_REMOVE, ("trim",))
+    begin, end, *extents = exemption.evidence
     assert extents == [begin - 1, end + 1]
-    assert excuse.span_s == pytest.approx((1, 1), abs=0.01)
+    assert exemption.span_s == pytest.approx((1, 1), abs=0.01)
 
 
 @pytest.mark.parametrize(
@@ -226,7 +231,7 @@ RIVALS_OF_A_LIMIT = {
 def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(steps, rivals):
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END)
     assert removals(verdict) == [((), 2, rivals)]
-    assert verdict.excuses[0].kind is ExcuseKind.RETENTION
+    assert verdict.excuses[0].kind is ExemptionKind.RETENTION
     assert "hidden-by-command (undecided)" not in verdict.record("faults-proven").counts
     assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
 
@@ -313,7 +318,7 @@ def test_positions_may_start_again_only_after_a_permitted_deletion(steps, valid)
 
 def test_a_group_that_keeps_its_offset_in_a_new_topic_is_invalid():
     verdict = judged(SYSTEM, A_AND_B, HANDLED, TRIM, FROM_THE_START, "at 60 s", NEW_DRAIN, END)
-    assert ExcuseKind.NEW_TOPIC in {excuse.kind for excuse in verdict.excuses}
+    assert ExemptionKind.NEW_TOPIC in {exemption.kind for exemption in verdict.excuses}
     assert verdict.summary.never_handled == 2
     assert verdict.valid is Validity.INVALID
 

@@ -1,6 +1,6 @@
 """Repeats the checks with and without an operator's commands, and with and without a stalled machine.
 
-Applies the rule of `checkers.results.excuses` to operators' commands, for all checks at once.
+Applies the rule of `checkers.results.exemptions` to operators' commands, for all checks at once.
 
 The lab does not know what a command does, so checks take it for a fault of all nodes, and demand less. A check that
 passes is therefore repeated without the commands. If it then finds something, their recorded effects must explain that.
@@ -19,7 +19,7 @@ from checkers.facts.machine.stalls import recorded_stalls
 from checkers.facts.queues.queue_logs import queue_logs
 from checkers.facts.service.client_absences import without_client_faults
 from checkers.facts.service.hangs import history_before
-from checkers.results.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.verdict import Record, Severity, Validity
 from checkers.text.formatting import at, joined
 
@@ -46,7 +46,7 @@ def _recheck_without_commands(
 ) -> Record:
     """Find out whether a check has `passed` only because operators' commands counted as faults.
 
-    If so, add a note (excuse) that blames the commands. A check of offsets is also run on the history before each
+    If so, add an `Exemption` that blames the commands. A check of offsets is also run on the history before each
     deletion of the topic, and a failure there is returned instead.
     """
     if passed.checker in _OFFSET_CHECKS:  # a recreated topic reuses offsets, which hides earlier errors
@@ -56,12 +56,12 @@ def _recheck_without_commands(
     strict_result = check(_with_commands(facts, commands=()))
     if strict_result.valid:
         return passed
-    return passed.with_excuse(_blame_commands_with_effects(check, facts, commands, strict_result))
+    return passed.with_exemption(_blame_commands_with_effects(check, facts, commands, strict_result))
 
 
 def _blame_commands_with_effects(
     check: Callable[[Facts], Record], facts: Facts, commands: Sequence[RecordedFault], failure: Record
-) -> Excuse:
+) -> Exemption:
     """Return the record that blames operators' `commands` for a `failure`, the result of a check that ignored them.
 
     The check is rerun, allowing for only the commands with an observed effect, such as a new leader. If it still fails,
@@ -102,16 +102,18 @@ def _with_commands(facts: Facts, commands: Sequence[RecordedFault]) -> Facts:
     return replace(facts, faults=all_faults, logs=logs)
 
 
-def _blame_commands(facts: Facts, failed: Record, commands: Sequence[RecordedFault], evidence: Sequence[int]) -> Excuse:
-    """Return an `Excuse` that blames operators' `commands` for the worst finding of a `failed` check.
+def _blame_commands(
+    facts: Facts, failed: Record, commands: Sequence[RecordedFault], evidence: Sequence[int]
+) -> Exemption:
+    """Return an `Exemption` that blames operators' `commands` for the worst finding of a `failed` check.
 
     `evidence` has the indices of the events that show the commands' effects. Without any, the blame is unproven, so the
     faults around the finding are listed as other possible causes (`rivals`).
     """
     finding, finding_times = _worst_finding(facts, failed)
     command_ids = tuple(dict.fromkeys(command.id for command in commands))
-    return Excuse(
-        kind=ExcuseKind.COMMAND,
+    return Exemption(
+        kind=ExemptionKind.COMMAND,
         source=_commands_text(command_ids),
         harm=f"{finding} at {at(min(finding_times))}" if finding_times else finding,
         evidence=tuple(evidence[:LISTED]),
@@ -147,10 +149,10 @@ def _worst_finding(facts: Facts, failed: Record) -> tuple[str, list[int]]:
     return f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})", []
 
 
-# --- Applies the rule of `checkers.results.excuses` to the recorded stalls of the machine, for all checks at once.
+# --- Applies the rule of `checkers.results.exemptions` to the recorded stalls of the machine, for all checks at once.
 #
 # The rules about time leave those spans out. A check that passes is therefore repeated with all of the time. If it then
-# finds something, it needs the excuse.
+# finds something, it needs the exemption.
 
 _CHECKS_WITH_RULES_ABOUT_TIME: Final = (
     CheckCode.HISTORY_SOUND,
@@ -163,7 +165,7 @@ _CHECKS_WITH_RULES_ABOUT_TIME: Final = (
 
 
 def judge_with_stalls(check: Callable[[Facts], Record], facts: Facts) -> Record:
-    """Run a check, and add an excuse if it passes only because the machine's stalls are left out."""
+    """Run a check, and add an exemption if it passes only because the machine's stalls are left out."""
     record = check(facts)
     if record.valid is not Validity.VALID or record.checker not in _CHECKS_WITH_RULES_ABOUT_TIME:
         return record
@@ -171,9 +173,9 @@ def judge_with_stalls(check: Callable[[Facts], Record], facts: Facts) -> Record:
     if not stalls or (strict := check(replace(facts, excuses_stalls=False))).valid is Validity.VALID:
         return record
     findings = [anomaly.type for anomaly in strict.anomalies if anomaly.severity is not Severity.NOTE]
-    return record.with_excuse(
-        Excuse(
-            kind=ExcuseKind.MACHINE_STALL,
+    return record.with_exemption(
+        Exemption(
+            kind=ExemptionKind.MACHINE_STALL,
             source="a stall of this machine",
             harm=f"the finding {findings[0]}" if findings else f"a gap in the evidence of {record.name}",
             evidence=tuple(stall.event for stall in stalls[:LISTED]),
