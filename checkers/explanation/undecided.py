@@ -67,7 +67,7 @@ def is_covered_by_unknown_reasons(facts: Facts, record: Record, reason: Reason) 
     if reason.kind is ReasonKind.UNPROVEN_EXCUSE or reason.finding in _COVERED.get(record.checker, ()):
         return True
     unread = _has_ended_early(facts) or bool(facts.drain.doubts)
-    unread |= bool(facts.retention.rivals)
+    unread |= bool(facts.retention.confounders)
     return unread and (reason.finding in _UNREAD.get(record.checker, ()) or reason.kind is ReasonKind.NOT_READ_BACK)
 
 

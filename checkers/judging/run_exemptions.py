@@ -13,8 +13,8 @@ from typing import Final
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts, gather
 from checkers.facts.faults.command_effects import command_effects
+from checkers.facts.faults.confounders import faults_in_reach
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_in_reach
 from checkers.facts.machine.stalls import recorded_stalls
 from checkers.facts.queues.queue_logs import queue_logs
 from checkers.facts.service.client_absences import without_client_faults
@@ -108,7 +108,7 @@ def _blame_commands(
     """Return an `Exemption` that blames operators' `commands` for the worst finding of a `failed` check.
 
     `evidence` has the indices of the events that show the commands' effects. Without any, the blame is unproven, so the
-    faults around the finding are listed as other possible causes (`rivals`).
+    faults around the finding are listed as `confounders`.
     """
     finding, finding_times = _worst_finding(facts, failed)
     command_ids = tuple(dict.fromkeys(command.id for command in commands))
@@ -119,7 +119,7 @@ def _blame_commands(
         evidence=tuple(evidence[:LISTED]),
         steps=command_ids,
         span_s=span_s(*_overall_span(commands)),
-        rivals=() if evidence else _fault_ids_around(facts, finding_times),
+        confounders=() if evidence else _fault_ids_around(facts, finding_times),
     )
 
 

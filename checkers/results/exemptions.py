@@ -1,10 +1,10 @@
 """The one rule for everything that can turn a violation into a pass.
 
 For example, a trim with `may_remove` explains why 123 messages are gone. It holds if the topic lacked them right after
-the trim. If they were still there and a kill followed, the kill is a *rival*, and the run is unknown.
+the trim. If they were still there and a kill followed, the kill is a *confounder*, and the run is unknown.
 
 An exemption names the messages or the time that it covers, and the events that are its evidence. It holds only with
-evidence and without a rival. A check whose result needs an exemption that does not hold is unknown.
+evidence and without a confounder. A check whose result needs an exemption that does not hold is unknown.
 """
 
 from enum import StrEnum
@@ -57,7 +57,7 @@ class ExemptionKind(StrEnum):
     fault a consumer offset that is not durable."""
     KEPT_KEY = "kept-key"
     """Keys that the lab has added to a user's workload are gone or unreadable, and so is one that met no fault. A fault
-    is a rival if an older key is still there, or if the keys may have been readable before it."""
+    is a confounder if an older key is still there, or if the keys may have been readable before it."""
     RETRY = "retry"
     """A message is stored twice, and its send had several attempts, or the client is declared to repeat sends. A
     message with several attempts may also be stored after the next one of its producer."""
@@ -134,28 +134,30 @@ class Exemption(msgspec.Struct, frozen=True, kw_only=True):
     messages: int = 0  # how many acknowledged messages it covers
     values: tuple[str, ...] = ()  # the first of the messages that it covers
     span_s: tuple[float, float] | None = None  # the time that it covers, or in which those messages were sent
-    rivals: tuple[str, ...] = ()  # the ids of other steps that could have done the harm
+    confounders: tuple[str, ...] = msgspec.field(
+        default=(), name="rivals"
+    )  # the ids of other steps that could have done the harm
 
     @property
     def holds(self) -> bool:
         """Whether the exemption is accepted: it has evidence, and no other step could have done the harm."""
-        return bool(self.evidence) and not self.rivals
+        return bool(self.evidence) and not self.confounders
 
     @property
     def text(self) -> str:
         """A sentence that says which step or setting (`source`) justifies an apparent violation (`harm`).
 
-        If evidence is lacking, or other steps (`rivals`) may be the cause, it says so and suggests how to find out.
+        If evidence is lacking, or there are `confounders`, it says so and suggests how to find out.
         """
         if self.holds and self.kind is ExemptionKind.NO_PROMISE:
             return f"{self.harm} is allowed, since the system never promised to prevent that"
         if self.holds:
             return f"{self.source} excuses {self.harm}"
         remedy = _REMEDY_BY_KIND.get(self.kind, "Repeat the run.")
-        if not self.rivals:
+        if not self.confounders:
             return f"Only {self.source} could excuse {self.harm}, and nothing shows that it was the cause. {remedy}"
-        rivals = f"{'step' if len(self.rivals) == 1 else 'steps'} {joined(list(self.rivals), 3)}"
-        return f"Either {self.source} or the {rivals} may have caused {self.harm}. {remedy}"
+        confounders = f"{'step' if len(self.confounders) == 1 else 'steps'} {joined(list(self.confounders), 3)}"
+        return f"Either {self.source} or the {confounders} may have caused {self.harm}. {remedy}"
 
     def render(self) -> str:
         """Return one line for the report: the kind of this justification, its time span and its text. An accepted one

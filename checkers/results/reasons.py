@@ -14,7 +14,7 @@ class ReasonKind(StrEnum):
     VIOLATION = "violation"
     UNDECIDED = "undecided"
     NOT_READ_BACK = "not-read-back"  # undecided because the run or the final read of a queue did not reach its end
-    UNPROVEN_EXCUSE = "unproven-excuse"  # undecided because an exemption lacks evidence, or has a rival
+    UNPROVEN_EXCUSE = "unproven-excuse"  # undecided because an exemption lacks evidence, or has a confounder
     MISCOUNTED = "miscounted"  # the recount contradicts the fate of a message, which is a defect of brokerlab
     CRASHED = "crashed"
     OVER_BUDGET = "over-budget"

@@ -21,10 +21,10 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.command_effects import command_effects
 from checkers.facts.faults.commands import MAX_EFFECT_DELAY_NS
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import DEGRADES, TAKES_STORE, Effect
 from checkers.facts.faults.fault_sizes import FaultSize
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.facts.leaders.leaderships import leaderships
 from checkers.facts.queues.deliveries_under_way import UNDER_WAY_NS
 from checkers.facts.queues.group_deliveries import reads_of
@@ -332,21 +332,25 @@ class ProgressExemptions:
     def by_prefetch(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Exemption:
         """Return the exemption that a client had got the message a second time before the confirmation.
 
-        A fault that came afterwards is a rival, unless a timeout or an earlier fault had made that delivery due.
+        A fault that came afterwards is a confounder, unless a timeout or an earlier fault had made that delivery due.
         """
         unacknowledged = (redelivery.first_received_ns, redelivery.ack_confirmed_ns)
         timeout_s = self._meta.claims.redelivery_s
         has_timed_out = timeout_s and unacknowledged[1] - unacknowledged[0] >= timeout_s * 1e9
         was_due = has_timed_out or self._faults_between(*unacknowledged)
-        rivals = () if was_due else self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
+        confounders = () if was_due else self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
         source = "the buffer of a client library"
-        return Exemption(kind=ExemptionKind.PREFETCH, source=source, harm=finding, evidence=evidence, rivals=rivals)
+        return Exemption(
+            kind=ExemptionKind.PREFETCH, source=source, harm=finding, evidence=evidence, confounders=confounders
+        )
 
     def by_older_commit(self, redelivery: Redelivery, finding: str, evidence: tuple[int, ...]) -> Exemption:
-        """Return the exemption that the group has moved its own position back. Any fault in between is a rival."""
-        rivals = self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
+        """Return the exemption that the group has moved its own position back. Any fault in between is a confounder."""
+        confounders = self._faults_between(redelivery.ack_confirmed_ns, redelivery.received_ns)
         source = "the acknowledgement of an older message"
-        return Exemption(kind=ExemptionKind.OLDER_COMMIT, source=source, harm=finding, evidence=evidence, rivals=rivals)
+        return Exemption(
+            kind=ExemptionKind.OLDER_COMMIT, source=source, harm=finding, evidence=evidence, confounders=confounders
+        )
 
     def _faults_between(self, begin_ns: int, end_ns: int) -> tuple[str, ...]:
         """Return the ids of the faults that may disturb the servers, and were injected in a span of time."""

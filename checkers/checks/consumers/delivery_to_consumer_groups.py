@@ -32,8 +32,8 @@ from checkers.declarations.check_names import CheckCode
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import end_of, faults_during
 from checkers.facts.faults.deployments import deployments
-from checkers.facts.faults.rivals import end_of, faults_during
 from checkers.facts.machine.stalls import excused_ns
 from checkers.facts.queues.bound_queues import delivering_queues
 from checkers.facts.queues.group_deliveries import RECEIVERS, deliveries_to, occurrences, reads_of

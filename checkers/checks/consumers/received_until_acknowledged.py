@@ -22,9 +22,9 @@ from checkers.checks.noted_exemptions import merged_exemptions
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import faults_during
 from checkers.facts.faults.fault_effects import SILENCES, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_during
 from checkers.facts.queues.group_deliveries import TIMER_PRECISION_NS
 from checkers.history.columns import FAIL, History
 from checkers.history.rare_operations import Operation, operations_of

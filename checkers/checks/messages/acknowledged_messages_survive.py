@@ -522,7 +522,7 @@ def _removal_exemption(facts: Facts, removed: Mask, source: str, command: Record
         messages=len(send_rows),
         values=tuple(history.values[number] for number in message_numbers[:LISTED]),
         span_s=_sending_span_s(history, send_rows),
-        rivals=_other_possible_causes(facts, message_numbers),  # such as faults that may have lost them
+        confounders=_confounders(facts, message_numbers),  # such as faults that may have lost them
     )
 
 
@@ -532,7 +532,7 @@ def _shrank_before_command(facts: Facts, values: Int) -> bool:
     A deletion is marked `contested` if the queue shrank too early, or if the loss has another possible cause. So a
     contested deletion without another cause means that the queue shrank.
     """
-    return bool(facts.retention.contested[values].any()) and not _other_possible_causes(facts, values)
+    return bool(facts.retention.contested[values].any()) and not _confounders(facts, values)
 
 
 def _sending_span_s(history: History, send_rows: Int) -> tuple[float, float]:
@@ -541,9 +541,9 @@ def _sending_span_s(history: History, send_rows: Int) -> tuple[float, float]:
     return span_s(int(sent_ns.min()), int(sent_ns.max()))
 
 
-def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
+def _confounders(facts: Facts, values: Int) -> tuple[str, ...]:
     """Return the ids of the faults and commands (steps) that may have lost some of these messages (`values`)."""
-    endangered_by_step = facts.retention.rivals  # the numbers of the messages that each step may have lost
+    endangered_by_step = facts.retention.confounders  # the numbers of the messages that each step may have lost
     return tuple(step for step, endangered in endangered_by_step.items() if np.isin(endangered, values).any())
 
 

@@ -12,8 +12,8 @@ import numpy as np
 from checkers.checks.capped_findings import report_capped
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import faults_in_reach
 from checkers.facts.faults.fault_groups import groups_hit
-from checkers.facts.faults.rivals import faults_in_reach
 from checkers.facts.text import value_text
 from checkers.history.columns import DRAIN, HANDLE, NEVER, OK, History, Int, Mask, equals_next, mask_of
 from checkers.results.exemptions import LISTED, Exemption, ExemptionKind

@@ -47,10 +47,10 @@ from checkers.checks.performance.response_times import (
 )
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import end_of, faults_in_reach
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.fault_sizes import FaultSize
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of, faults_in_reach
 from checkers.facts.machine.cpu_times import DEARER, CpuTimes
 from checkers.facts.machine.cpu_waits import cpu_shortage
 from checkers.facts.machine.stalls import excused_spans

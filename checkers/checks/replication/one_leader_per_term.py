@@ -27,9 +27,9 @@ from checkers.checks.replication.impossible_acknowledgements import (
 from checkers.checks.replication.leader_acknowledgements import report_stale_acknowledgements, term_decreases
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.facts.leaders.term_leaders import STATUS, Acks, Claim, Term, acknowledgements, claims, timeline
 from checkers.facts.machine.stalls import excused_ns
 from checkers.facts.observations import Status, status_gap_texts

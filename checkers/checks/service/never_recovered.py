@@ -14,9 +14,9 @@ from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.timeline import Direction
 from checkers.facts.drain import Step, group_scopes, split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import last_action
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import last_action
 from checkers.facts.machine.stalls import excused_ns, stalled_spans
 from checkers.facts.send_answers import groups_without_promises
 from checkers.facts.serving.node_starts import restarts

@@ -10,7 +10,7 @@ from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.facts.availability.sends import queues_of
 from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
-from checkers.facts.faults.rivals import last_action
+from checkers.facts.faults.confounders import last_action
 from checkers.facts.queues.group_deliveries import reads_of
 from checkers.facts.queues.group_members import handlings_during
 from checkers.facts.queues.passed_over_queues import member_change_spans

@@ -26,10 +26,10 @@ from checkers.checks.service.route_expectations import (
 )
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.group_changes import added_at
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.facts.leaders.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.machine.stalls import excused_spans, stalls_that_held_up_load
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route

@@ -8,9 +8,9 @@ from checkers.facts.availability.outages import Outage
 from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import faults_during
 from checkers.facts.faults.fault_effects import DEGRADES
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_during
 from checkers.facts.service.serving_conditions import Span, merge_spans
 from checkers.facts.serving.ability import Obstacle
 from checkers.facts.serving.expected_service import ExpectedService

@@ -20,6 +20,7 @@ from checkers.declarations.check_names import CheckCode
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.faults.command_effects import disturbing_steps
+from checkers.facts.faults.confounders import end_of, faults_during
 from checkers.facts.faults.crashes import CRASH, GROUP_CREATED, VANISHED, Crash, GroupCreation, Vanished
 from checkers.facts.faults.fault_effects import DEGRADES
 from checkers.facts.faults.fault_sizes import FaultSize
@@ -27,7 +28,6 @@ from checkers.facts.faults.group_changes import added_at, is_removed
 from checkers.facts.faults.nemesis_events import wanted_faults
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import FAILED_START, HANG, ROLL, FailedStart, Hang, Roll, recorded_values
-from checkers.facts.faults.rivals import end_of, faults_during
 from checkers.facts.machine.stalls import excused_ns, stalls_that_held_up_load
 from checkers.facts.observations import Route
 from checkers.facts.queues.subscriptions import queues_of_topic, required_sends

@@ -375,14 +375,18 @@ def _crash_exemption(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Exe
 
 def _contested(exemption: Exemption, outcome: CrashOutcome) -> Exemption:
     """Return a copy of `exemption` that does not hold, since the crash may be the cause as well."""
-    return replace(exemption, rivals=(outcome.crash.fault,)) if outcome.crash.fault else replace(exemption, evidence=())
+    return (
+        replace(exemption, confounders=(outcome.crash.fault,))
+        if outcome.crash.fault
+        else replace(exemption, evidence=())
+    )
 
 
 def _blamed_on_command(facts: Facts, outcome: CrashOutcome, exemption: Exemption) -> Exemption:
     """Return a copy of `exemption` that blames an operator's command for a topic or consumer group that vanished.
 
-    Its evidence is the earlier events in which a command deleted the topic. Without any, the crash remains a possible
-    cause (`rivals`).
+    Its evidence is the earlier events in which a command deleted the topic. Without any, the crash remains a
+    confounder.
     """
     deletion_events = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
     earlier_deletions = [index for index in deletion_events if index < outcome.index]

@@ -11,8 +11,8 @@ import numpy as np
 
 from checkers.facts.causes.extents import RecordedExtent, extents_by_queue
 from checkers.facts.faults.commands import removing_commands
+from checkers.facts.faults.confounders import faults_during
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_during
 from checkers.history.columns import OK, History, Int, Mask
 
 

@@ -1,4 +1,4 @@
-"""Decides which missing messages a command with `may_remove` excuses, and which other steps are its rivals."""
+"""Decides which missing messages a command with `may_remove` excuses, and which other steps are its confounders."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -8,8 +8,8 @@ import numpy as np
 
 from checkers.facts.causes.sightings import Sightings
 from checkers.facts.faults.commands import ALL, MAX_EFFECT_DELAY_NS, recorded_command, removing_commands
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.facts.queues.deliveries_under_way import hits_consumer
 from checkers.facts.queues.stored_messages import StoredMessages
 from checkers.facts.service.client_absences import hits_only_clients
@@ -27,10 +27,10 @@ class Removals:
 
     allowed_from: Int  # when the first command began that may remove the message, or NEVER
     command: Int  # of a missing one: the number of the one among `removing_commands` that explains it, or -1
-    excused: Mask  # it explains the message, and has no rival
+    excused: Mask  # it explains the message, and has no confounder
     unowed: Mask  # it explains the message, which no consumer group had gone past before
     unverified: Mask  # excused, and never consumed
-    hidden: dict[str, Mask]  # by the id of a rival: the explained messages that it may have lost
+    hidden: dict[str, Mask]  # by the id of a confounder: the explained messages that it may have lost
 
     @classmethod
     def none(cls, count: int) -> Removals:

@@ -44,7 +44,7 @@ class Retention:
     `perhaps_too_late` those that no consumer received and for which the history allows both.
 
     A command that may remove a message counts like a limit; `by_commands` has its part alone. The
-    `contested` messages are doubtful because something else may have lost them. `rivals` has their values by the
+    `contested` messages are doubtful because something else may have lost them. `confounders` has their values by the
     id of each such step.
     """
 
@@ -57,7 +57,7 @@ class Retention:
     perhaps_too_late: Mask
     by_commands: Removals
     contested: Mask
-    rivals: dict[str, Int]
+    confounders: dict[str, Int]
     sightings: list[tuple[Int, Sightings]]  # of each queue, with the values of their rows
 
     def events_showing(self, covered: Mask) -> list[int]:
@@ -121,13 +121,13 @@ def _record_deletions_in_queue(result: Retention, queue: _QueueWithLimits, sight
 def _losses_hidden_by_commands(retention: Retention) -> dict[str, Mask]:
     """Return {id of a fault or command: mask of the messages that it may have lost unnoticed}.
 
-    `retention.rivals` has each step's possible losses. A loss is hidden if an operator's command was allowed to delete
-    the same message.
+    `retention.confounders` has each step's possible losses. A loss is hidden if an operator's command was allowed to
+    delete the same message.
     """
     has_deleting_command = retention.by_commands.command >= 0  # -1 stands for none
     return {
         step_id: mask_of(possibly_lost, len(has_deleting_command)) & has_deleting_command
-        for step_id, possibly_lost in retention.rivals.items()
+        for step_id, possibly_lost in retention.confounders.items()
     }
 
 
@@ -144,7 +144,7 @@ def _empty_retention(count: int) -> Retention:
         perhaps_too_late=np.zeros(count, dtype=bool),
         by_commands=Removals.none(count),
         contested=np.zeros(count, dtype=bool),  # deleted, unless a fault or another command lost it first
-        rivals={},  # the contested messages, by the id of that fault or command
+        confounders={},  # the contested messages, by the id of that fault or command
         sightings=[],  # by queue: when each message was seen
     )
 
@@ -204,10 +204,11 @@ def _mark_deleted(result: Retention, values: Int, since: Int) -> None:
 
 
 def _record_possible_loss(result: Retention, step: RecordedFault, values: Int) -> None:
-    """Add these messages to those that a fault or command may have lost (`result.rivals`), and mark them undecided."""
+    """Add these messages to those that a fault or command may have lost (`result.confounders`), and mark them
+    undecided."""
     if len(values):
-        recorded = result.rivals.get(step.id, np.zeros(0, dtype=np.int64))
-        result.rivals[step.id] = np.union1d(recorded, values)
+        recorded = result.confounders.get(step.id, np.zeros(0, dtype=np.int64))
+        result.confounders[step.id] = np.union1d(recorded, values)
         _mark_undecided(result, values)
 
 

@@ -11,8 +11,8 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.causes.extents import RecordedExtent
+from checkers.facts.faults.confounders import faults_during
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_during
 from checkers.facts.queues.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, Int, Mask
 

@@ -9,9 +9,9 @@ import numpy as np
 
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.faults.commands import MAX_EFFECT_DELAY_NS
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import CHANGES_ROLES, TAKES_COPIES, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import GroupMeta
 

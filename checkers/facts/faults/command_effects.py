@@ -7,9 +7,9 @@ from itertools import pairwise
 from checkers.facts.causes.extents import extents_by_queue, without_overlaps
 from checkers.facts.facts import Facts
 from checkers.facts.faults.commands import MAX_EFFECT_DELAY_NS
+from checkers.facts.faults.confounders import faults_in_reach
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import faults_in_reach
 
 
 @dataclass(frozen=True, slots=True)

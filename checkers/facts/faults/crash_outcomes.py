@@ -17,6 +17,7 @@ from typing import Any, Final
 from checkers.declarations.claims import Claims, Repair
 from checkers.declarations.words import Words
 from checkers.facts.faults.commands import removing_commands
+from checkers.facts.faults.confounders import faults_during
 from checkers.facts.faults.crashes import (
     Crash,
     GroupCreation,
@@ -30,7 +31,6 @@ from checkers.facts.faults.crashes import (
 from checkers.facts.faults.fault_effects import TAKES_STORE, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.faults.restarts import FAILED_START, FailedStart, failed_starts
-from checkers.facts.faults.rivals import faults_during
 from checkers.facts.observations import as_strings
 from checkers.facts.queues.group_deliveries import reads_of
 from checkers.facts.run_facts import Facts

@@ -9,9 +9,9 @@ import numpy as np
 from checkers.facts.array_search import least_above, suffix_minima
 from checkers.facts.drain import Drain, split_queue
 from checkers.facts.faults.commands import MAX_EFFECT_DELAY_NS
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_groups import groups_hit
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.faults.rivals import end_of
 from checkers.facts.queues.queue_logs import QueueLogs
 from checkers.facts.queues.subscriptions import named_queues, unsubscribed_values
 from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int, Mask

@@ -5,8 +5,8 @@ from typing import Final
 import msgspec
 
 from checkers.facts.facts import Facts
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.restarts import recorded_values
-from checkers.facts.faults.rivals import end_of
 from checkers.history.columns import OK
 
 CLIENT_HUNG: Final = "client-hung"

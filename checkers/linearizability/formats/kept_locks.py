@@ -31,13 +31,13 @@ FINAL_RESTART: Final = "final-restart"
 class ExpiredLock:
     """A kept lock that was granted again by the call with the event `index`, and may have expired before.
 
-    `rivals` has the ids of the faults that may as well have erased it. It `is_outlasted` if the workload does not say
-    that locks expire, and another one has lasted longer without a fault.
+    `confounders` has the ids of the faults that may as well have erased it. It `is_outlasted` if the workload does not
+    say that locks expire, and another one has lasted longer without a fault.
     """
 
     key: str | None
     index: int
-    rivals: tuple[str, ...]
+    confounders: tuple[str, ...]
     is_outlasted: bool = False
 
 
@@ -70,17 +70,17 @@ def expired_locks(history: History) -> list[ExpiredLock]:
         if lock.granted is not None
     ]
     shortest_lease_ns = held_ns - EXPIRY_DELAY_NS
-    expiry_ages = (age_ns for _, age_ns, rivals in freed if not rivals and age_ns > shortest_lease_ns)
+    expiry_ages = (age_ns for _, age_ns, confounders in freed if not confounders and age_ns > shortest_lease_ns)
     longest_lease_ns = int(min(expiry_ages, default=NEVER))
     is_expiry_declared = bool(model.locks_expire or model.lease_s)
     return [
         ExpiredLock(
             grant.key,
             grant.index,
-            rivals=() if model.lease_s or age_ns >= earliest_expiry_ns(longest_lease_ns) else rivals,
+            confounders=() if model.lease_s or age_ns >= earliest_expiry_ns(longest_lease_ns) else confounders,
             is_outlasted=not is_expiry_declared and age_ns <= shortest_lease_ns,
         )
-        for grant, age_ns, rivals in freed
+        for grant, age_ns, confounders in freed
         if age_ns > lifetime_ns
     ]
 
@@ -93,7 +93,7 @@ def earliest_expiry_ns(lease_ns: int) -> int:
 def expiry_exemptions(history: History) -> Iterator[Exemption]:
     """Yield one exemption for the kept locks that have expired, and one for those that a fault may have erased."""
     expired = expired_locks(history)
-    for locks in ([lock for lock in expired if not lock.rivals], [lock for lock in expired if lock.rivals]):
+    for locks in ([lock for lock in expired if not lock.confounders], [lock for lock in expired if lock.confounders]):
         if locks:
             is_plausible = not any(lock.is_outlasted for lock in locks)
             yield Exemption(
@@ -101,7 +101,7 @@ def expiry_exemptions(history: History) -> Iterator[Exemption]:
                 source="the end of a lease",
                 harm=f"the second grant of {many(len(locks), 'lock')} that nobody had released",
                 evidence=tuple(lock.index for lock in locks[:LISTED]) if is_plausible else (),
-                rivals=tuple(dict.fromkeys(rival for lock in locks for rival in lock.rivals)),
+                confounders=tuple(dict.fromkeys(confounder for lock in locks for confounder in lock.confounders)),
             )
 
 
@@ -112,16 +112,16 @@ def _erasing_faults(history: History, faults: Sequence[RecordedFault], lock: _Ke
     held_ns = (lock.refused or [lock.taken])[-1].invoked.time
     granted_ns = _end(lock.granted or lock.taken)
     is_replicated = history.meta.claims.replicas > 1
-    rivals = []
+    confounders = []
     for fault in faults:
         keeps_memory = fault.has_only(Effect.FREEZES_PROCESS, Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
         # A deposed leader may go on granting locks for a while after the healing.
         until_ns = disturbs_until(fault) + (history.meta.recovery_ns if keeps_memory else 0)
         if (is_replicated or not keeps_memory) and fault.inject_begin <= granted_ns and held_ns <= until_ns:
-            rivals.append(fault.id)
+            confounders.append(fault.id)
     if lock.granted and (lock.granted.invoked.round or 0) > 1:
-        rivals.append(FINAL_RESTART)
-    return tuple(rivals)
+        confounders.append(FINAL_RESTART)
+    return tuple(confounders)
 
 
 def _kept_locks(history: History) -> Iterator[_KeptLock]:

@@ -21,9 +21,11 @@ END = "group g; end"
 
 
 def removals(verdict):
-    """Return the steps, the number of messages and the rivals of each exemption for messages."""
+    """Return the steps, the number of messages and the confounders of each exemption for messages."""
     return [
-        (exemption.steps, exemption.messages, exemption.rivals) for exemption in verdict.excuses if exemption.messages
+        (exemption.steps, exemption.messages, exemption.confounders)
+        for exemption in verdict.excuses
+        if exemption.messages
     ]
 
 
@@ -36,7 +38,7 @@ def asleep(reading, since_s, name="other"):
 
 
 LONG_COMMAND = step(15, lasts=20)
-RIVALS_OF_A_TRIM = {
+CONFOUNDERS_OF_A_TRIM = {
     "alone": ([], ()),
     "alone, and carried out later": ([BEFORE, UNCHANGED], ()),
     "later kill, no extent": ([kill(30, 31)], ("kill",)),
@@ -86,12 +88,12 @@ RIVALS_OF_A_TRIM = {
 }
 
 
-@pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_TRIM.values(), ids=RIVALS_OF_A_TRIM)
-def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(steps, rivals):
+@pytest.mark.parametrize(("steps", "confounders"), CONFOUNDERS_OF_A_TRIM.values(), ids=CONFOUNDERS_OF_A_TRIM)
+def test_may_remove_holds_unless_another_step_can_have_lost_the_messages(steps, confounders):
     verdict = judged(SYSTEM, A_AND_B, TRIM, *steps, ONLY_C, END)
-    assert removals(verdict) == [(("trim",), 2, rivals)]
-    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
-    assert verdict.summary.undecided == (2 if rivals else 0)
+    assert removals(verdict) == [(("trim",), 2, confounders)]
+    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if confounders else Validity.VALID)
+    assert verdict.summary.undecided == (2 if confounders else 0)
     assert verdict.summary.lost == 0
 
 
@@ -122,15 +124,17 @@ def test_a_hole_from_before_a_trim_is_lost_if_an_older_message_has_stayed():
     assert (verdict.summary.lost, verdict.summary.undecided) == (1, 1)
 
 
-def test_a_fault_long_before_the_sends_is_no_rival():
+def test_a_fault_long_before_the_sends_is_no_confounder():
     verdict = judged(SYSTEM, kill(1, 2), "at 15 s; c0 sends a b: SEND_OK at 0 1", TRIM, ONLY_C, END)
     assert removals(verdict) == [(("trim",), 2, ())]
 
 
-@pytest.mark.parametrize(("node", "rivals"), [("broker-a-0", ("kill",)), ("broker-b-0", ())])
-def test_a_fault_of_another_group_is_no_rival(node, rivals):
+@pytest.mark.parametrize(("node", "confounders"), [("broker-a-0", ("kill",)), ("broker-b-0", ())])
+def test_a_fault_of_another_group_is_no_confounder(node, confounders):
     groups = 'set groups.broker-b={"nodes":["broker-b-0"]}'
-    assert removals(judged(SYSTEM, groups, A_AND_B, TRIM, kill(30, 31, node), ONLY_C, END)) == [(("trim",), 2, rivals)]
+    assert removals(judged(SYSTEM, groups, A_AND_B, TRIM, kill(30, 31, node), ONLY_C, END)) == [
+        (("trim",), 2, confounders)
+    ]
 
 
 def test_what_an_extent_lacks_before_the_command_is_lost():
@@ -149,7 +153,7 @@ def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence():
 
 
 @pytest.mark.parametrize(
-    ("exit_code", "steps", "rivals"),
+    ("exit_code", "steps", "confounders"),
     [
         (1, [HANDLED, kill(21, 23)], ()),
         (0, [HANDLED, kill(21, 23)], ("kill",)),
@@ -158,16 +162,16 @@ def test_the_command_that_has_removed_the_messages_is_named_with_its_evidence():
         (1, [HANDLED, kill(21, 30), extent(25, 0, 2)], ("kill",)),
     ],
 )
-def test_a_fault_that_breaks_off_the_removal_of_consumed_messages_is_no_rival(exit_code, steps, rivals):
+def test_a_fault_that_breaks_off_the_removal_of_consumed_messages_is_no_confounder(exit_code, steps, confounders):
     trim = step(20, "trim", "all", lasts=2, exit_code=exit_code)
-    assert removals(judged(SYSTEM, A_AND_B, trim, *steps, ONLY_C, END)) == [(("trim",), 2, rivals)]
+    assert removals(judged(SYSTEM, A_AND_B, trim, *steps, ONLY_C, END)) == [(("trim",), 2, confounders)]
 
 
 WORK_QUEUE = 'set claims.consuming_removes=true claims.abilities={"has_positions":false}'
 
 
 @pytest.mark.parametrize(
-    ("handled_s", "steps", "rivals"),
+    ("handled_s", "steps", "confounders"),
     [
         (40, [extent(21, count=1), kill(30, 31)], ()),
         (40, [extent(21, count=2), kill(30, 31)], ("kill",)),
@@ -179,10 +183,10 @@ WORK_QUEUE = 'set claims.consuming_removes=true claims.abilities={"has_positions
         (19.5, [kill(5, 6), extent(19.9, count=2)], ()),
     ],
 )
-def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(handled_s, steps, rivals):
+def test_the_count_of_a_work_queue_allows_for_the_jobs_that_are_handled(handled_s, steps, confounders):
     jobs = f"at 1 s; c0 sends c a b: SEND_OK at 0 1 2; at {handled_s} s; c5 handles c@null: ok"
     verdict = judged(SYSTEM, WORK_QUEUE, jobs, TRIM, *steps, "at 50 s; drain ends=false", END)
-    assert removals(verdict) == [(("trim",), 2, rivals)]
+    assert removals(verdict) == [(("trim",), 2, confounders)]
 
 
 def listed(at_s, *names):
@@ -203,11 +207,11 @@ def listed(at_s, *names):
 )
 def test_the_values_of_a_work_queue_decide_each_job(steps, expected):
     verdict = judged(SYSTEM, WORK_QUEUE, A_AND_B, TRIM, *steps, "at 50 s; drain ends=false", END)
-    assert [(count, rivals) for _, count, rivals in removals(verdict)] == expected
+    assert [(count, confounders) for _, count, confounders in removals(verdict)] == expected
 
 
 AGE_LIMIT = 'set claims.limits=[{"setting":"max_age=30s","age_s":30}]'
-RIVALS_OF_A_LIMIT = {
+CONFOUNDERS_OF_A_LIMIT = {
     "alone": ([], ()),
     "gone in time": ([extent(32, 2, 2)], ()),
     "command": ([step(5)], ("other",)),
@@ -227,13 +231,13 @@ RIVALS_OF_A_LIMIT = {
 }
 
 
-@pytest.mark.parametrize(("steps", "rivals"), RIVALS_OF_A_LIMIT.values(), ids=RIVALS_OF_A_LIMIT)
-def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(steps, rivals):
+@pytest.mark.parametrize(("steps", "confounders"), CONFOUNDERS_OF_A_LIMIT.values(), ids=CONFOUNDERS_OF_A_LIMIT)
+def test_a_limit_holds_if_the_queue_was_inspected_after_each_step(steps, confounders):
     verdict = judged(SYSTEM, AGE_LIMIT, A_AND_B, HANDLED, *steps, ONLY_C, END)
-    assert removals(verdict) == [((), 2, rivals)]
+    assert removals(verdict) == [((), 2, confounders)]
     assert verdict.excuses[0].kind is ExemptionKind.RETENTION
     assert "hidden-by-command (undecided)" not in verdict.record("faults-proven").counts
-    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if rivals else Validity.VALID)
+    assert verdict.record("acknowledged-survive").valid is (Validity.UNKNOWN if confounders else Validity.VALID)
 
 
 @pytest.mark.parametrize(("count", "undecided"), [(2, 0), (1, 2)])

@@ -43,11 +43,11 @@ STALLS = {
 }
 
 
-@pytest.mark.parametrize(("steps", "holds", "rivals"), STALLS.values(), ids=STALLS)
-def test_a_command_excuses_a_stall_only_around_its_own_effect(steps, holds, rivals):
+@pytest.mark.parametrize(("steps", "holds", "confounders"), STALLS.values(), ids=STALLS)
+def test_a_command_excuses_a_stall_only_around_its_own_effect(steps, holds, confounders):
     verdict = judged(OUTAGE, *steps, only=["progress-with-quorum"])
     (exemption,) = of_kind(verdict, ExemptionKind.COMMAND)
-    assert (exemption.steps, exemption.holds, exemption.rivals) == (("op",), holds, rivals)
+    assert (exemption.steps, exemption.holds, exemption.confounders) == (("op",), holds, confounders)
     assert verdict.records[0].valid is (Validity.VALID if holds else Validity.UNKNOWN)
 
 

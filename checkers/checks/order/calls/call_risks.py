@@ -45,7 +45,7 @@ def call_risks(facts: Facts, traits: ModelTraits) -> dict[str, FaultRisk]:
         return {}
     held_spans = list(_held_spans(calls)) if model == "mutex" else None
     risks = effective_faults(facts)
-    suspects = {rival for lock in expired_locks(facts.history) for rival in lock.rivals}
+    suspects = {confounder for lock in expired_locks(facts.history) for confounder in lock.confounders}
     for fault in facts.faults:
         risk = None if fault.id in suspects else risks.get(fault.id)
         precedes_load = fault.inject_end < facts.idle.first_load < facts.span.load_end  # it tests the later changes

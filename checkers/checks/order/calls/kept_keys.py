@@ -176,7 +176,7 @@ def _exemption(facts: Facts, keys: Sequence[KeptKey], rounds: Mapping[int, int])
         harm=f"{many(len(missing), 'key')} that the lab wrote, and that {outcome}",
         evidence=tuple(key.calls[-1].line - 1 for key in witnesses[:LISTED]),
         values=tuple(key.name for key in missing[:LISTED]),
-        rivals=tuple(dict.fromkeys(fault for key in doubtful for fault in faults[key.name])),
+        confounders=tuple(dict.fromkeys(fault for key in doubtful for fault in faults[key.name])),
     )
 
 

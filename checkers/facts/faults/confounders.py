@@ -1,4 +1,5 @@
-"""Tells when a step of a run can have done harm, so that it is a rival of an exemption (`checkers.results.exemptions`).
+"""Tells when a step of a run can have done harm, so that it is a confounder of an exemption
+(`checkers.results.exemptions`).
 
 Every kind of step can, whatever it is meant to do. Only its times, its targets and recorded evidence rule one out.
 """
