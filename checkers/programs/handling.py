@@ -5,7 +5,7 @@ from collections.abc import Collection, Container, Mapping, Sequence
 
 from checkers.programs.faults import FaultTimes, last_end_ns
 from checkers.programs.keys import is_among, keys_found_too_seldom, keys_text, single_keys
-from checkers.programs.observations import Habits
+from checkers.programs.observations import ObservedBehaviours
 from checkers.programs.output import Consumer
 from checkers.programs.result import NEVER_HANDLED, STANDSTILL, ProgramFinding
 from checkers.programs.standstill import LATE_ANSWER_NS, last_fault_before_silence, standstill_text
@@ -133,19 +133,21 @@ def skipped_at_start(missing: Sequence[str], times: Mapping[str, int], programs:
     return early if early and times[early[0]] == min(times.values()) else []
 
 
-def unhandled_advice(missing: Sequence[str], keys: Sequence[str], habits: Habits, *, was_killed: bool) -> list[str]:
+def unhandled_advice(
+    missing: Sequence[str], keys: Sequence[str], behaviours: ObservedBehaviours, *, was_killed: bool
+) -> list[str]:
     """Return sentences with the likely reasons why consumers left the ``missing`` keys unhandled, and the remedies.
 
     A gap at the beginning of ``keys`` (all keys, in the order of acknowledgement) suggests that a consumer joined late.
-    Other gaps suggest that it acknowledges messages before handling them. ``habits`` is what the consumers' connections
-    showed, and ``was_killed`` whether a fault killed one.
+    Other gaps suggest that it acknowledges messages before handling them. ``behaviours`` is what the consumers'
+    connections showed, and ``was_killed`` whether a fault killed one.
     """
     unhandled = set(missing)
     leading_unhandled = next((number for number, key in enumerate(keys) if key not in unhandled), 0)
-    receives = habits.seen.get("receives", ())
+    receives = behaviours.seen.get("receives", ())
     rules = []
-    start_remedy = " or ".join(habits.seen.get("starts", ())) or habits.early_start
-    acknowledgement_remedy = " or ".join(habits.seen.get("commits", ())) or habits.late_acknowledgement
+    start_remedy = " or ".join(behaviours.seen.get("starts", ())) or behaviours.early_start
+    acknowledgement_remedy = " or ".join(behaviours.seen.get("commits", ())) or behaviours.late_acknowledgement
     if leading_unhandled:
         first = f"The first {leading_unhandled} keys are" if leading_unhandled > 1 else "The first key is"
         rules.append((f"{first} among them, and a consumer may skip what was sent before it joined", start_remedy))

@@ -17,9 +17,9 @@ from checkers.programs.observations import (
     FailedSends,
     FaultsEnd,
     Flow,
-    Habits,
     LastKey,
     MissingKeys,
+    ObservedBehaviours,
     Obstacle,
     Omission,
     Pending,
@@ -236,8 +236,8 @@ def _unchecked_doubts(recording: Recording, unread: Sequence[Flow]) -> Iterator[
 def _remarks(recording: Recording) -> Iterator[ProgramFinding]:
     """Yield notes that go with any verdict: which unsafe ways of sending or acknowledging the programs use, what the
     run has not tried, and which programs exited and were started again."""
-    if general_habits := [habits for habits in recording.all(Habits) if not habits.topic]:
-        seen = general_habits[-1].seen
+    if general_behaviours := [behaviours for behaviours in recording.all(ObservedBehaviours) if not behaviours.topic]:
+        seen = general_behaviours[-1].seen
         for text in (*seen.get("sends", ()), *seen.get("receives", ())):
             yield ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
     for untried in (one for one in recording.all(Untried) if one.omission is not Omission.WORKING_CONSUMER):

@@ -325,9 +325,9 @@ class JudgedStops(Observation, frozen=True, kw_only=True):
     doubts: tuple[str, ...] = ()
 
 
-class Habits(Observation, frozen=True, kw_only=True):
-    """What the connections of programs have shown, by the kind of habit, and how a consumer avoids such a habit on this
-    system. Without a ``topic`` it is about all programs, and otherwise about the consumers of that topic."""
+class ObservedBehaviours(Observation, frozen=True, kw_only=True):
+    """What the connections of programs have shown, by the kind of behaviour, and how a consumer avoids such a behaviour
+    on this system. Without a ``topic`` it is about all programs, and otherwise about the consumers of that topic."""
 
     topic: str = ""
     seen: dict[str, list[str]] = {}
@@ -358,6 +358,6 @@ EVENTS: Final[dict[type[Observation], str]] = {
     Pending: "program-pending",
     ConsumerStop: "program-consumer-stop",
     KillAtWork: "program-kill",
-    Habits: "program-habits",
+    ObservedBehaviours: "program-habits",
 }
 """The name of each kind of event in a history."""

@@ -17,7 +17,7 @@ from checkers.programs.handling import (
     was_killed,
 )
 from checkers.programs.keys import printing_times_by_key
-from checkers.programs.observations import Habits, Pending, TopicReading
+from checkers.programs.observations import ObservedBehaviours, Pending, TopicReading
 from checkers.programs.outages import OUTAGE_ADVICE, keys_in_outages, outage_text
 from checkers.programs.output import RecordedProgram
 from checkers.programs.pending import abandoned_keys, partly_pending_text, pending_finding, pending_keys
@@ -180,7 +180,7 @@ class UnhandledKeys:
                 f"The lab does not find {gone} of them in {topic}, and cannot tell whether the cluster has lost "
                 "them or a consumer has taken them."
             )
-            lines += self._last_habits("").seen.get("sends", ())
+            lines += self._last_behaviours("").seen.get("sends", ())
         unexplained = set(missing).difference(*(drop.keys for drop in self.drops))
         if given_up := [key for key in self._given_up if key in unexplained]:
             lines += [outage_text(given_up), OUTAGE_ADVICE]
@@ -191,7 +191,7 @@ class UnhandledKeys:
             )
         else:
             is_killed = was_killed(self._consumers, self._faults)
-            lines += unhandled_advice(missing, keys, self._last_habits(topic), was_killed=is_killed)
+            lines += unhandled_advice(missing, keys, self._last_behaviours(topic), was_killed=is_killed)
         return replace(finding, text="\n".join(lines))
 
     def _were_skipped_again(self, missing: Sequence[str]) -> bool:
@@ -199,10 +199,12 @@ class UnhandledKeys:
         writes = ((drop, drop.write) for drop in self.drops if drop.write is not None and drop.write.number > 1)
         return set(missing) <= {key for drop, write in writes for key in drop.keys if key not in write.committed}
 
-    def _last_habits(self, topic: str) -> Habits:
+    def _last_behaviours(self, topic: str) -> ObservedBehaviours:
         """Return the latest observation of how the consumers of `topic` use the broker, such as when they acknowledge.
 
         With "" as the topic it is about all programs. It is empty if none was recorded.
         """
-        newest_first = reversed(self._recording.all(Habits))
-        return next((habits for habits in newest_first if habits.topic == topic), Habits(t_ns=0))
+        newest_first = reversed(self._recording.all(ObservedBehaviours))
+        return next(
+            (behaviours for behaviours in newest_first if behaviours.topic == topic), ObservedBehaviours(t_ns=0)
+        )

@@ -23,7 +23,7 @@ at = "2s"
 for = "3s"
 """
 SMALL = {"topics": ["orders"], "replicas": 1, "proxies": 0}
-HABITS = {
+BEHAVIOURS = {
     "swallows": (1, "during the outage of the database"),
     "swallows-behind-a-pool": (1, "during the outage of the database"),
     "never-reconnects": (1, "during the outage of the database"),
@@ -33,13 +33,13 @@ HABITS = {
 }
 
 
-def tried(folder, broker, habit, *options):
+def tried(folder, broker, behaviour, *options):
     """Return the exit code of a trial of the shop, and its output on one line."""
     if broker == "nats":
         server_or_skip(broker)
         options += ("--system", broker)
     command = [sys.executable, "-m", "lab", "try", "--topic", "orders", "--request", REQUEST, *options]
-    command += ["--consumer", " ".join([*SHOP, broker, "worker", habit]), "--handled-query", QUERY]
+    command += ["--consumer", " ".join([*SHOP, broker, "worker", behaviour]), "--handled-query", QUERY]
     done = subprocess.run(
         [*command, "--", *SHOP, broker, "api"], cwd=folder, capture_output=True, text=True, check=False
     )
@@ -53,7 +53,7 @@ def tried(folder, broker, habit, *options):
 def test_the_default_trial_takes_the_database_away(database_port, tmp_path, broker, habit):
     limit = ("--resume-within", "20s") * (habit == "swallows")
     code, output = tried(tmp_path, broker, habit, "--reach", database_port, *limit)
-    assert (code, HABITS[habit][1] in output) == (HABITS[habit][0], True), output
+    assert (code, BEHAVIOURS[habit][1] in output) == (BEHAVIOURS[habit][0], True), output
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_a_plan_names_the_outage(database_port, tmp_path, habit):
     (tmp_path / "plan.toml").write_text(f'time_limit = "10s"\n{OUTAGE}')
     options = ("--plan", "plan.toml", "--reach", database_port, "--resume-within", "10s")
     code, output = tried(tmp_path, "nats", habit, *options)
-    assert (code, HABITS[habit][1] in output) == (HABITS[habit][0], True), output
+    assert (code, BEHAVIOURS[habit][1] in output) == (BEHAVIOURS[habit][0], True), output
 
 
 def test_a_failed_start_names_the_exit_and_the_option(database_port, tmp_path):

@@ -1,6 +1,6 @@
-"""A service and its worker that know only localhost: `BROKER api`, and `BROKER worker HABIT` with a PostgreSQL.
+"""A service and its worker that know only localhost: `BROKER api`, and `BROKER worker BEHAVIOUR` with a PostgreSQL.
 
-The broker is nats or rocketmq. The habit is what the worker does when its database fails.
+The broker is nats or rocketmq. The behaviour is what the worker does when its database fails.
 """
 
 import asyncio
@@ -9,7 +9,7 @@ import sys
 
 import psycopg
 
-BROKER, ROLE, *HABIT = sys.argv[1:]
+BROKER, ROLE, *BEHAVIOUR = sys.argv[1:]
 TOPIC = "orders"
 DEAD_LETTERS = "orders-dlq"
 
@@ -19,7 +19,7 @@ class Nats:
         import nats
 
         self._stream = (await nats.connect(max_reconnect_attempts=-1, reconnect_time_wait=0.2)).jetstream(timeout=2)
-        if HABIT == ["dead-letters"]:
+        if BEHAVIOUR == ["dead-letters"]:
             await self._stream.add_stream(name=DEAD_LETTERS, subjects=[DEAD_LETTERS], num_replicas=3)
 
     async def send(self, topic, key):
@@ -93,27 +93,27 @@ async def tested(database):
 
 
 async def worker(broker):
-    (habit,) = HABIT
+    (behaviour,) = BEHAVIOUR
     database = psycopg.connect(autocommit=True)
     database.execute("CREATE TABLE IF NOT EXISTS bills (id int PRIMARY KEY)")
 
     async def handle(key):
         nonlocal database
-        if habit == "swallows-behind-a-pool":
+        if behaviour == "swallows-behind-a-pool":
             database = await tested(database)
         while True:
             try:
-                if database.closed and habit != "never-reconnects":
+                if database.closed and behaviour != "never-reconnects":
                     database = psycopg.connect(autocommit=True)
                 database.execute("INSERT INTO bills VALUES (%s) ON CONFLICT DO NOTHING", [key])
                 return
             except psycopg.OperationalError as error:
-                if habit == "crashes":
+                if behaviour == "crashes":
                     raise
                 sys.stdout.write(f"the database failed: {error}\n")
-            if habit == "dead-letters":
+            if behaviour == "dead-letters":
                 await broker.send(DEAD_LETTERS, key)
-            if habit != "retries":
+            if behaviour != "retries":
                 return
             await asyncio.sleep(0.5)
 

@@ -412,7 +412,7 @@ class Cluster:
         """Return, by the kinds of `Habit`, what the connections of these programs, or of all, show about these topics,
         or about all of the test. Nothing if the cluster is gone."""
         topics = topics or (*self.topics, self._followed, *(reading.topic for reading in self.recording.readings))
-        return self.recording.ask_habits(topics, programs)
+        return self.recording.ask_behaviours(topics, programs)
 
     def handling_advice(self, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]) -> list[str]:
         """Return sentences about why these consumers may have left some of the keys unhandled."""

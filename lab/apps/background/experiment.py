@@ -171,7 +171,7 @@ class Experiment:
                 )
             except (ProgramError, UnprovenError) as error:
                 cluster.note(Obstacle(t_ns=time.monotonic_ns(), text=str(error)))
-            cluster.note(recording.habits_observation(cluster.habits()))
+            cluster.note(recording.behaviours_observation(cluster.habits()))
             if not self.has_load:  # the drain of a load examines the stores itself
                 record_stores(cluster)
         if self.has_load:

@@ -35,7 +35,7 @@ from lab.apps.control.load_requests import AwaitRecovery, CountSends, Drain, Sta
 from lab.apps.control.program_requests import (
     BeginRecording,
     EndProgram,
-    GetHabits,
+    GetBehaviours,
     GetMemberships,
     GetMissed,
     GetProgram,
@@ -158,7 +158,7 @@ class RequestHandlers:
             ListOtherTopics: self._other_topics,
             OrderWrites: self._programs.order_writes,
             PauseProgram: self._programs.pause,
-            GetHabits: self._programs.habits,
+            GetBehaviours: self._programs.habits,
             GetMissed: self._programs.missed,
             GetMemberships: self._memberships,
             GetPending: lambda request: _pending_answer(cluster, request.topic),
@@ -261,7 +261,7 @@ class RequestHandlers:
     async def _memberships(self, request: GetMemberships) -> Memberships:
         """Return the programs' consumer groups on a topic. It is read only if one of them has a filter."""
         joins = await self._programs.joins(request.topic)
-        has_filter = any(habit.selects for _, habit in joins)
+        has_filter = any(behaviour.selects for _, behaviour in joins)
         read = await self._read(ReadTopic(request.topic)) if has_filter else TopicRead()
         return Memberships(memberships_of(joins, request.topic, read))
 
@@ -399,21 +399,23 @@ class ClusterReset:
 
 
 def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: TopicRead) -> tuple[Membership, ...]:
-    """Return one membership for each program and group. ``joins`` are the programs' habits of that kind on the topic,
-    and ``read`` has the messages to which their filters are applied. Without those, no group is known."""
+    """Return one membership for each program and group. ``joins`` are the programs' behaviours of that kind on the
+    topic, and ``read`` has the messages to which their filters are applied. Without those, no group is known."""
     if read.why:
         return ()
     messages = messages_in(topic, read)
     by_member: dict[tuple[str, str], list[Habit]] = {}
-    broadcasting = {(program, habit.text) for program, habit in joins if habit.is_broadcast}  # a pull does not say so
-    for program, habit in _own_joins(joins):
-        group = f"{habit.text} ({program})" if (program, habit.text) in broadcasting else habit.text
-        by_member.setdefault((program, group), []).append(habit)
+    broadcasting = {
+        (program, behaviour.text) for program, behaviour in joins if behaviour.is_broadcast
+    }  # a pull does not say so
+    for program, behaviour in _own_joins(joins):
+        group = f"{behaviour.text} ({program})" if (program, behaviour.text) in broadcasting else behaviour.text
+        by_member.setdefault((program, group), []).append(behaviour)
     memberships = []
-    for (program, group), habits in by_member.items():
-        filters = {habit.selects for habit in habits if habit.selects}
+    for (program, group), behaviours in by_member.items():
+        filters = {behaviour.selects for behaviour in behaviours if behaviour.selects}
         selected = (one for one in messages if any(selects(one.keys, one.properties) for selects in filters))
-        takes_all = any(habit.selects is None for habit in habits)
+        takes_all = any(behaviour.selects is None for behaviour in behaviours)
         memberships.append(Membership(program, group, None if takes_all else tuple(map(place_of, selected))))
     return tuple(memberships)
 
@@ -421,9 +423,11 @@ def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: Topic
 def _own_joins(joins: Collection[tuple[str, Habit]]) -> list[tuple[str, Habit]]:
     """Return the joins without the groups that a program has only declared for others. If nobody reads any group that
     it knows, those are its own: it cannot be the standby of another program."""
-    read_groups = {habit.text for _, habit in joins if not habit.is_only_declared}
-    served = {program for program, habit in joins if habit.text in read_groups}
-    return [(program, habit) for program, habit in joins if not (habit.is_only_declared and program in served)]
+    read_groups = {behaviour.text for _, behaviour in joins if not behaviour.is_only_declared}
+    served = {program for program, behaviour in joins if behaviour.text in read_groups}
+    return [
+        (program, behaviour) for program, behaviour in joins if not (behaviour.is_only_declared and program in served)
+    ]
 
 
 # --- Asks the brokers, in the background process, for the messages that consumer groups have not acknowledged.

@@ -172,7 +172,7 @@ def _trial(cluster: Cluster, plan: Plan, application: Application, show: Show, u
     finally:
         for text in cluster.new_differences():
             show.line(f"warning: {text}")
-    cluster.note(cluster.recording.habits_observation(cluster.habits()))
+    cluster.note(cluster.recording.behaviours_observation(cluster.habits()))
     recording = cluster.recording.so_far()
     for event in untried(recording, recording.all(Flow)[0], cluster.recording.guide):
         cluster.note(event)

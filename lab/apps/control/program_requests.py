@@ -145,7 +145,7 @@ class PauseProgram(Request[Paused], tag="pause-program"):
     is_paused: bool
 
 
-class GetHabits(Request[dict[str, list[str]]], tag="habits"):
+class GetBehaviours(Request[dict[str, list[str]]], tag="habits"):
     """Ask what the programs' connections show about topics and acknowledged keys, by the kinds of `Habit`."""
 
     topics: list[str]

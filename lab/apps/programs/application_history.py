@@ -45,11 +45,14 @@ class Reading:
     doubt: str = ""
 
 
-def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
+def with_other_client(
+    cluster_meta: Mapping[str, Any], guide: ProgramGuide, behaviours: Sequence[str]
+) -> dict[str, Any]:
     """Return the description of a cluster whose messages come from programs, and not from the lab's client. No setting
-    of that client is advised then, and its promise is not theirs. ``habits`` say how the programs were seen to send."""
+    of that client is advised then, and its promise is not theirs. ``behaviours`` say how the programs were seen to
+    send."""
     claims = dict(cluster_meta.get("claims", {}))
-    meta = {**cluster_meta, "program_habits": list(habits)}
+    meta = {**cluster_meta, "program_habits": list(behaviours)}
     if not guide.waits_for:
         return meta
 
@@ -58,7 +61,7 @@ def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habi
 
     for name in ("to_copy", "to_copy_after_promotion", "to_sync", "to_write"):
         settings = of_servers((claims.get(name) or {}).get("settings", {}))
-        is_futile = bool(habits) and name.startswith("to_copy")
+        is_futile = bool(behaviours) and name.startswith("to_copy")
         claims[name] = {"settings": settings} if settings and not is_futile else None
     promise = f"what an acknowledgement promises depends on the program: it must wait for {guide.waits_for}"
     settings = of_servers(meta.get("settings") or {})

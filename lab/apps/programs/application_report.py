@@ -16,10 +16,10 @@ from checkers.programs.handling import handled_counts
 from checkers.programs.observations import (
     DeadLetters,
     Groups,
-    Habits,
     Membership,
     MissingKeys,
     Observation,
+    ObservedBehaviours,
     Pending,
     Start,
 )
@@ -27,7 +27,7 @@ from checkers.programs.recording import Recording, fault_observation
 from checkers.results.remarks import Remark
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command, masked_text
-from lab.apps.control.program_requests import GetHabits, GetMemberships, GetMissed, RecordingStart
+from lab.apps.control.program_requests import GetBehaviours, GetMemberships, GetMissed, RecordingStart
 from lab.apps.control.request import Ask
 from lab.apps.control.topic_requests import GetPending
 from lab.apps.programs.addresses import LOCALHOST
@@ -145,13 +145,13 @@ class ApplicationRecording:
             memberships += own
         return Groups(t_ns=time.monotonic_ns(), topic=topic, memberships=tuple(memberships))
 
-    def ask_habits(self, topics: Sequence[str], programs: Sequence[Program]) -> dict[str, list[str]]:
+    def ask_behaviours(self, topics: Sequence[str], programs: Sequence[Program]) -> dict[str, list[str]]:
         """Return, by the kinds of `Habit`, what the connections of these programs, or of all, show about these topics.
         Nothing if the cluster is gone."""
         names = [program.name for program in programs]
         keys = [key[:200] for program in self.programs for key in list(program.times)[:SAMPLE_KEYS]]
         try:
-            return self._ask(GetHabits(list(topics), keys[: 2 * SAMPLE_KEYS], names))
+            return self._ask(GetBehaviours(list(topics), keys[: 2 * SAMPLE_KEYS], names))
         except LabError:
             return {kind: [] for kind in HABIT_KINDS}
 
@@ -168,16 +168,16 @@ class ApplicationRecording:
             texts.append(f"On this machine, localhost does not lead to the cluster: {missed.obstacle}")
         return [masked_text(text, self.secrets) for text in texts]
 
-    def habits_observation(self, habits: Mapping[str, list[str]], topic: str = "") -> Habits:
-        """Return a history event with how the programs were seen to use the broker (``habits``), and this system's
+    def behaviours_observation(self, behaviours: Mapping[str, list[str]], topic: str = "") -> ObservedBehaviours:
+        """Return a history event with how the programs were seen to use the broker, and this system's
         advice against skipped messages.
 
         With a ``topic`` it is about the consumers of that topic, and otherwise about all programs.
         """
-        return Habits(
+        return ObservedBehaviours(
             t_ns=time.monotonic_ns(),
             topic=topic,
-            seen=dict(habits),
+            seen=dict(behaviours),
             early_start=self.guide.early_start,
             late_acknowledgement=self.guide.late_acknowledgement,
         )
@@ -214,12 +214,12 @@ class ApplicationRecording:
         self._write_observations(folder)
         _write_journal(folder, SENDS, ())
 
-    def write_without_load(self, folder: RunDir, topic: str, habits: Sequence[str]) -> None:
+    def write_without_load(self, folder: RunDir, topic: str, behaviours: Sequence[str]) -> None:
         """Write the event files for a run that had only the user's programs, and none of the lab's own clients.
 
         Each acknowledged key becomes a send, and each read of a topic a final read, so that the usual checkers can
-        judge them. Keys that were never looked for are assigned to ``topic``. ``habits`` describe how the programs were
-        seen to send.
+        judge them. Keys that were never looked for are assigned to ``topic``. ``behaviours`` describe how the programs
+        were seen to send.
         """
         acknowledgements = [
             Acknowledgement(key, program.name, t_ns)
@@ -236,7 +236,7 @@ class ApplicationRecording:
             names.append(THE_TEST)
         cluster_meta = self._cluster_meta
         if acknowledgements or not sent_by_test:
-            cluster_meta = with_other_client(cluster_meta, self.guide, habits)
+            cluster_meta = with_other_client(cluster_meta, self.guide, behaviours)
         name, command = test_and_command()
         meta = application_meta(cluster_meta, name, {**started(self.start_ns), "command": command}, names, self.gates)
         readings = with_proven_losses(self.readings, self.proven_losses())

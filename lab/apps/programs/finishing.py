@@ -240,8 +240,8 @@ class _Ending:
         if "stored" in self._flow.once:
             cluster.note(messages.counting_reading(keys))
         if self._consumers:
-            habits = cluster.habits(programs=self._consumers)
-            cluster.note(cluster.recording.habits_observation(habits, self._flow.topic))
+            behaviours = cluster.habits(programs=self._consumers)
+            cluster.note(cluster.recording.behaviours_observation(behaviours, self._flow.topic))
             checked = messages.last_stored.single_keys(self._printed.counts, self._consumers)
             shares = [Share(self._consumers, self._keys_to_handle(checked)), *self._shares]
             unhandled = (key for share in shares for key in unhandled_keys(share.keys, share.consumers))

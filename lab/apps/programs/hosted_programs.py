@@ -12,7 +12,7 @@ from typing import Final
 
 from lab.apps.control.program_requests import (
     EndProgram,
-    GetHabits,
+    GetBehaviours,
     GetMissed,
     Missed,
     OfferAddresses,
@@ -75,7 +75,7 @@ class HostedPrograms:
         self.reached = cluster.database = ReachedPorts(cluster.hosts)
         self._entrances = ClusterEntrances(cluster, self.reached)
         self.connections = ProgramConnections(self._program_with_port)
-        self._parse = lru_cache(CONNECTIONS_MAX)(self._habits_of)  # most connections are unchanged when asked again
+        self._parse = lru_cache(CONNECTIONS_MAX)(self._behaviours_of)  # most connections are unchanged when asked again
 
     async def offer(self, request: OfferAddresses) -> None:
         """Replace the reached ports and the aliases. Raises InjectorError."""
@@ -224,16 +224,18 @@ class HostedPrograms:
         await asyncio.gather(*(supervisor.terminate(name, OPERATOR_GRACE_S, BY_OPERATOR) for name in running))
         return running
 
-    async def habits(self, request: GetHabits) -> dict[str, list[str]]:
+    async def habits(self, request: GetBehaviours) -> dict[str, list[str]]:
         """Return, by kind, what the programs' connections show about the ``topics`` and the acknowledged ``keys``.
         With ``programs``, those that are known to belong to others are left out."""
         wanted = {"", *(request.programs or self._known)}
-        habits = (with_program(habit, program) for program, habit in self._habits() if program in wanted)
-        return await asyncio.to_thread(relevant_texts, habits, request.topics, request.keys)
+        behaviours = (
+            with_program(behaviour, program) for program, behaviour in self._behaviours() if program in wanted
+        )
+        return await asyncio.to_thread(relevant_texts, behaviours, request.topics, request.keys)
 
     async def joins(self, topic: str) -> list[tuple[str, Habit]]:
-        """Return the habits that show a consumer group of a topic, each with its program if that is known."""
-        joins = ((program, habit) for program, habit in self._habits() if joins_topic(habit, topic))
+        """Return the behaviours that show a consumer group of a topic, each with its program if that is known."""
+        joins = ((program, behaviour) for program, behaviour in self._behaviours() if joins_topic(behaviour, topic))
         return await asyncio.to_thread(list, joins)
 
     def fault(self, spec: str, names: Sequence[str]) -> ProgramFault:
@@ -281,14 +283,17 @@ class HostedPrograms:
         while self._terminals:
             self._terminals.popitem()[1].close()
 
-    def _habits(self) -> Iterator[tuple[str, Habit]]:
-        """Return the habits that the connections show until now, each with its program. They are parsed on demand."""
+    def _behaviours(self) -> Iterator[tuple[str, Habit]]:
+        """Return the behaviours that the connections show until now, each with its program. They are parsed on
+        demand."""
         beginnings = self.connections.beginnings()
-        return ((program, habit) for program, sent, received in beginnings for habit in self._parse(sent, received))
+        return (
+            (program, behaviour) for program, sent, received in beginnings for behaviour in self._parse(sent, received)
+        )
 
-    def _habits_of(self, sent: bytes, received: bytes) -> Sequence[Habit]:
-        habits_of = self._cluster.system.abilities.habits
-        return () if habits_of is None else habits_of(sent, received)
+    def _behaviours_of(self, sent: bytes, received: bytes) -> Sequence[Habit]:
+        behaviours_of = self._cluster.system.abilities.habits
+        return () if behaviours_of is None else behaviours_of(sent, received)
 
     async def _restart_after_exits(self, name: str) -> None:
         """Start a program again whenever it has ended by itself, if it `_is_restarted`. After a fault, the healing does

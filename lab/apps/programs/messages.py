@@ -79,17 +79,17 @@ class Messages:
         record: Callable[[Reading], None] = lambda reading: None,
         handled: Callable[[], Collection[str]] = frozenset,
         standstill: Callable[[str], str] = lambda program: "",
-        habits: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
+        behaviours: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
         sent: Callable[[str], Collection[str]] = lambda topic: (),
     ) -> None:
         """``wires`` is not used. ``handled`` returns the keys that consumers have handled. ``standstill`` takes the
-        name of a program, and says why it is not shown to go on after a fault, or returns an empty string. ``habits``
-        takes a topic, and returns what the programs' connections show about it. ``sent`` takes a topic, and returns the
-        keys, ids and bodies that the test's own producer has sent there."""
+        name of a program, and says why it is not shown to go on after a fault, or returns an empty string.
+        ``behaviours`` takes a topic, and returns what the programs' connections show about it. ``sent`` takes a topic,
+        and returns the keys, ids and bodies that the test's own producer has sent there."""
         self._key = compiled("key", key)
         self._handled = handled
         self._standstill = standstill
-        self._habits = habits
+        self._behaviours = behaviours
         self._sent = sent
         self._last = MessagesByKey(topic, (), None)
         self.is_never_complete = False
@@ -144,9 +144,9 @@ class Messages:
         stored, final = self._look_up(acknowledged)
         bypass = ""
         if not final and stored.missing(acknowledged):
-            habits = self._habits(self.topic)
-            bypass = "" if stored.messages else next(iter(habits.get("bypasses", ())), "")
-            final = bypass or next(iter(habits.get("removes", ())), "")
+            behaviours = self._behaviours(self.topic)
+            bypass = "" if stored.messages else next(iter(behaviours.get("bypasses", ())), "")
+            final = bypass or next(iter(behaviours.get("removes", ())), "")
         self._last = stored
         self.is_never_complete = bool(final)
         taken = single_keys(Counter(self._handled()), acknowledged) if final else Counter[str]()
@@ -230,7 +230,7 @@ class Messages:
         deadline = time.monotonic() + timeout_s
         while (answer := self._ask(ReadTopic(self.topic))).why and not answer.final and time.monotonic() < deadline:
             time.sleep(POLL_S)
-        is_consumed = has_consumers and (answer.removes_unseen or self._habits(self.topic).get("removes"))
+        is_consumed = has_consumers and (answer.removes_unseen or self._behaviours(self.topic).get("removes"))
         if answer.why or answer.final or is_consumed:
             return None
         return MessagesByKey(self.topic, messages_in(self.topic, answer), compiled("key", key))

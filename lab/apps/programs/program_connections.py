@@ -135,34 +135,36 @@ class ProgramConnections:
                         self.add(packet, is_outgoing=kind == socket.PACKET_OUTGOING, host=host)
 
 
-def joins_topic(habit: Habit, topic: str) -> bool:
-    """Return whether a habit shows a consumer group of this topic. A pattern that Python cannot read shows none."""
+def joins_topic(behaviour: Habit, topic: str) -> bool:
+    """Return whether a behaviour shows a consumer group of this topic. A pattern that Python cannot read shows none."""
     try:
-        return habit.kind == "joins" and bool(
-            re.fullmatch(habit.topic, topic) if habit.is_pattern else habit.topic == topic
+        return behaviour.kind == "joins" and bool(
+            re.fullmatch(behaviour.topic, topic) if behaviour.is_pattern else behaviour.topic == topic
         )
     except re.error:
         return False
 
 
-def with_program(habit: Habit, program: str) -> Habit:
-    """Return a habit of sending or receiving with the name of its program in its sentence, if that is known."""
-    if not program or habit.kind not in ("sends", "receives"):
-        return habit
-    predicate = habit.text.removeprefix(ANY_PROGRAM)
-    return replace(habit, text=f"{program}: {habit.text}" if predicate == habit.text else f"{program} {predicate}")
+def with_program(behaviour: Habit, program: str) -> Habit:
+    """Return a behaviour of sending or receiving with the name of its program in its sentence, if that is known."""
+    if not program or behaviour.kind not in ("sends", "receives"):
+        return behaviour
+    predicate = behaviour.text.removeprefix(ANY_PROGRAM)
+    return replace(
+        behaviour, text=f"{program}: {behaviour.text}" if predicate == behaviour.text else f"{program} {predicate}"
+    )
 
 
-def relevant_texts(habits: Iterable[Habit], topics: Collection[str], keys: Sequence[str]) -> dict[str, list[str]]:
-    """Return, by their kind, the sentences of those habits that concern these topics and acknowledged keys. A framework
-    also sends messages of its own, such as heartbeats, whose loss nobody asks about."""
+def relevant_texts(behaviours: Iterable[Habit], topics: Collection[str], keys: Sequence[str]) -> dict[str, list[str]]:
+    """Return, by their kind, the sentences of those behaviours that concern these topics and acknowledged keys. A
+    framework also sends messages of its own, such as heartbeats, whose loss nobody asks about."""
     any_key = re.compile(rb"(?<![0-9])(?:%s)(?![0-9])" % b"|".join(re.escape(key.encode()) for key in keys))
     texts: dict[str, list[str]] = {kind: [] for kind in HABIT_KINDS}
-    for habit in habits:
-        if habit.text in texts[habit.kind] or habit.topic not in ("", *topics):
+    for behaviour in behaviours:
+        if behaviour.text in texts[behaviour.kind] or behaviour.topic not in ("", *topics):
             continue
-        if not habit.message or (keys and any_key.search(habit.message)):
-            texts[habit.kind].append(habit.text)
+        if not behaviour.message or (keys and any_key.search(behaviour.message)):
+            texts[behaviour.kind].append(behaviour.text)
     del texts["joins"]
     if texts.pop("reaches"):
         texts["bypasses"] = []

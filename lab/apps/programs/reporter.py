@@ -48,12 +48,12 @@ class Reporter:
         self,
         folder: RunDir,
         recording: ApplicationRecording,
-        habits: Callable[..., Mapping[str, Sequence[str]]],
+        behaviours: Callable[..., Mapping[str, Sequence[str]]],
         topic: str,
     ) -> None:
         self._folder = folder
         self._recording = recording
-        self._habits = habits
+        self._behaviours = behaviours
         self.topic = topic
         self.has_load = False  # the history is then the load's, and is written only for its verdict
         self.report: Path | None = None
@@ -133,7 +133,7 @@ class Reporter:
 
     def last_output(self, topics: Sequence[str]) -> list[str]:
         """Return the last lines of each program, and where the nodes' logs are. ``topics`` is as for `text`."""
-        refused_creations = self._habits(*topics)["creates"] if topics else ()
+        refused_creations = self._behaviours(*topics)["creates"] if topics else ()
         lines = [f"A program creates a topic that the lab has made ({one}): {OWN_TOPIC}" for one in refused_creations]
         for program in self._recording.programs:
             last = [masked_text(line, self._recording.secrets) for line in program.output.splitlines()[-LAST_LINES:]]
@@ -164,8 +164,8 @@ class Reporter:
     def _write_journals(self) -> None:
         """Write the recorded events into the cluster's folder for the checkers. They include how the producers that
         lost messages were seen to send, which may explain the loss."""
-        habits = self._habits(programs=self._recording.programs_with_lost_keys())["sends"]
-        self._recording.write_without_load(self._folder, self.topic, habits)
+        behaviours = self._behaviours(programs=self._recording.programs_with_lost_keys())["sends"]
+        self._recording.write_without_load(self._folder, self.topic, behaviours)
 
     def _take_summary(self, summary: Summary, *, has_loss: bool) -> None:
         """Keep the lines of a summary that the explanation shows: the causes of a loss, the advice, and the report's

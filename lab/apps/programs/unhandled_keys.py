@@ -86,8 +86,8 @@ def handling_advice(
     cluster: ProgramCluster, programs: Sequence[Program], missing: Sequence[str], keys: Sequence[str]
 ) -> list[str]:
     """Return sentences about why these consumers may have left some of the keys unhandled."""
-    habits = cluster.recording.habits_observation(cluster.habits(programs=programs))
-    return unhandled_advice(missing, keys, habits, was_killed=was_killed(programs, cluster.recording.faults))
+    behaviours = cluster.recording.behaviours_observation(cluster.habits(programs=programs))
+    return unhandled_advice(missing, keys, behaviours, was_killed=was_killed(programs, cluster.recording.faults))
 
 
 def _pending_answers(cluster: ProgramCluster) -> list[Pending]:

@@ -50,7 +50,7 @@ lazy from lab.systems.rocketmq.clients.grpc.host_clients import GrpcClients
 lazy from lab.systems.rocketmq.clients.host_clients import OwnClients
 lazy from lab.systems.rocketmq.clients.java.host_clients import java_clients
 lazy from lab.systems.rocketmq.clients.pop.own_library import PopClients
-lazy from lab.systems.rocketmq.program_habits import ENTRANCES, SEND_PATTERN, habits
+lazy from lab.systems.rocketmq.observed_behaviour import ENTRANCES, SEND_PATTERN, habits
 lazy from lab.systems.rocketmq.proxies import prepare_proxy
 
 POLL_S: Final = 0.02
@@ -66,7 +66,7 @@ def nodes_of(plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> Ro
     return kind(plan, topology, folder, hosts)
 
 
-def _habits(sent: bytes, received: bytes) -> Sequence[Habit]:
+def _behaviours(sent: bytes, received: bytes) -> Sequence[Habit]:
     """See `Abilities.habits`. Only a test of users' programs needs the parsers of their requests and filters."""
     return habits(sent, received)
 
@@ -129,7 +129,7 @@ class RocketMQ:
             list_topics=topics.names,
             pending=topics.pending,
             guide=self._guide,
-            habits=_habits,
+            habits=_behaviours,
             emptying=topics,
             odd_settings=nodes.unlike,
             changed_settings=getattr(nodes, "changed_settings", None),

@@ -93,8 +93,8 @@ class FilePrograms:
     def habits(self, sent: bytes, received: bytes) -> Sequence[Habit]:
         """See `Abilities`. Raises PlanError."""
         settings = self._brokers()[0].settings
-        habits = self._file.call_now("habits", lambda: list(self._system.habits(settings, sent, received)))
-        return [habit for habit in habits if isinstance(habit, Habit)]
+        behaviours = self._file.call_now("habits", lambda: list(self._system.habits(settings, sent, received)))
+        return [behaviour for behaviour in behaviours if isinstance(behaviour, Habit)]
 
 
 class FileEmptying:

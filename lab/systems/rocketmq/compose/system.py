@@ -21,7 +21,7 @@ from lab.systems.rocketmq.compose.calls import Calls, calls_with
 from lab.systems.rocketmq.compose.client import CONFIG, READ_BATCH, Client, queue_of
 from lab.systems.rocketmq.compose.definitions import BROKER, CONTROLLER, NAME_SERVER, first_access_key
 from lab.systems.rocketmq.compose.guarantee import election_s, promise_of
-from lab.systems.rocketmq.program_habits import ENTRANCES, SEND_PATTERN, habits
+from lab.systems.rocketmq.observed_behaviour import ENTRANCES, SEND_PATTERN, habits
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Promise, Role, Settings, Status
 from nodes.client.results import CommandFailed
 from nodes.remoting.codes import RequestCode

@@ -4,7 +4,7 @@ import pytest
 
 from checkers.programs import keys
 from checkers.programs.handling import unhandled_advice, was_killed
-from checkers.programs.observations import Habits, KeyMessages
+from checkers.programs.observations import KeyMessages, ObservedBehaviours
 from checkers.programs.stored_keys import StoredKeys
 from tests.unit.checkers.programs.recordings import consumer, fault, reading
 
@@ -92,6 +92,6 @@ def test_only_a_kill_of_one_of_the_consumers_counts(spec, victim, is_kill):
     ],
 )
 def test_the_advice_follows_from_the_place_of_the_gap(missing, seen, is_killed, remedies):
-    habits = Habits(t_ns=0, seen=seen, early_start="start early", late_acknowledgement="commit late")
-    advice = unhandled_advice(missing, "abcd", habits, was_killed=is_killed)
+    behaviours = ObservedBehaviours(t_ns=0, seen=seen, early_start="start early", late_acknowledgement="commit late")
+    advice = unhandled_advice(missing, "abcd", behaviours, was_killed=is_killed)
     assert [sentence.rpartition(": ")[2] for sentence in advice] == remedies

@@ -103,7 +103,7 @@ OPTIONAL_FEATURES = (
     "lab.systems.rocketmq.clients.grpc",
     "lab.systems.rocketmq.clients.java",
     "lab.systems.rocketmq.clients.pop",
-    "lab.systems.rocketmq.program_habits",
+    "lab.systems.rocketmq.observed_behaviour",
     "lab.systems.rocketmq.proxies",
     "lab.systems.toolchains",
     "nemesis.clients",

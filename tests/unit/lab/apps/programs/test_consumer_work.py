@@ -9,7 +9,7 @@ from lab.apps.program_faults.consumer_work import Handling, possible_work
 from lab.systems.kafka import programs as kafka
 from lab.systems.nats import programs as nats
 from lab.systems.rabbitmq import programs as rabbitmq
-from lab.systems.rocketmq.program_habits import SEND_PATTERN
+from lab.systems.rocketmq.observed_behaviour import SEND_PATTERN
 from lab.systems.valkey import programs as valkey
 from nemesis.timing.write_orders import Destination, Sink, Writes
 

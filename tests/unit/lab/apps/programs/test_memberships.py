@@ -10,7 +10,7 @@ from lab.apps.control.topic_requests import ReadMessage, TopicRead
 from lab.apps.programs.program_connections import joins_topic
 from lab.systems.kafka import programs as kafka
 from lab.systems.nats import programs as nats
-from lab.systems.rocketmq import program_habits as rocketmq
+from lab.systems.rocketmq import observed_behaviour as rocketmq
 from lab.systems.valkey import programs as valkey
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
@@ -19,9 +19,9 @@ from nodes.remoting.frame import encode
 TAGGED = [ReadMessage("p", at, b"", (), {"properties": {"TAGS": tag, "size": str(at)}}) for at, tag in enumerate("ABC")]
 
 
-def groups_of(habits, messages=()):
+def groups_of(behaviours, messages=()):
     """Return the positions that each group selects in the topic orders."""
-    joins = [("app", habit) for habit in habits if joins_topic(habit, "orders")]
+    joins = [("app", behaviour) for behaviour in behaviours if joins_topic(behaviour, "orders")]
     found = memberships_of(joins, "orders", TopicRead(messages=list(messages)))
     return {one.group: one.selected and [position for _, position in one.selected] for one in found}
 
@@ -120,8 +120,10 @@ def test_groups_of_nats(config, sent, groups):
 def test_a_limit_on_deliveries_explains_unhandled_messages(limit, is_named):
     answer = {"type": "io.nats.jetstream.api.v1.consumer_info_response", "stream_name": "orders", "name": "g"}
     received = json.dumps(answer | {"config": {"max_deliver": limit}}).encode()
-    habits = nats.habits(b"CONNECT {}\r\n" + NEXT % b"g", received, "orders")
-    assert any(habit.kind == "receives" and "max_deliver=3" in habit.text for habit in habits) is is_named
+    behaviours = nats.habits(b"CONNECT {}\r\n" + NEXT % b"g", received, "orders")
+    assert (
+        any(behaviour.kind == "receives" and "max_deliver=3" in behaviour.text for behaviour in behaviours) is is_named
+    )
 
 
 @pytest.mark.parametrize("config", [{}, {"deliver_subject": "_INBOX.3"}])
@@ -138,7 +140,11 @@ def test_a_consumer_of_nats_that_a_program_only_declares_is_its_own_if_nobody_re
         answer = {"type": "io.nats.jetstream.api.v1.consumer_create_response", "stream_name": "orders"}
         received = "".join(json.dumps(answer | {"name": name, "config": config}) + "\r\n" for name in declared)
         sent = b"CONNECT {}\r\nSUB _INBOX.4 2\r\n" + b"".join(NEXT % name.encode() for name in read)
-        return [(program, habit) for habit in nats.habits(sent, received.encode(), "orders") if habit.kind == "joins"]
+        return [
+            (program, behaviour)
+            for behaviour in nats.habits(sent, received.encode(), "orders")
+            if behaviour.kind == "joins"
+        ]
 
     found = memberships_of([*joins("first", "a", "a"), *joins("second", declared, read)], "orders", TopicRead())
     assert [one.group for one in found if one.program == "second"] == groups

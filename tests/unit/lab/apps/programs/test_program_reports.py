@@ -39,7 +39,7 @@ GUIDE = ProgramGuide(waits_for="acks=all", client_settings=["acks"])
 WEAK = "A program sent with acks=1."
 
 
-def judged(*, is_lost=False, kind="kill", habits=(), more=(), doubt=""):
+def judged(*, is_lost=False, kind="kill", behaviours=(), more=(), doubt=""):
     reading = Reading("orders", 9 * S, 10 * S, {"1": {"1": [] if is_lost else [("orders/p/0", 0)]}}, doubt)
     events = list(application_events([Acknowledgement("1", "a", S)], [reading], ["a"], "orders", 0, 11 * S))
     events += [{"time": 11 * S, "process": "lab", "type": "info", "f": f, "value": value} for f, value in more]
@@ -48,7 +48,7 @@ def judged(*, is_lost=False, kind="kill", habits=(), more=(), doubt=""):
         events += [
             {"time": 2 * S + step, "process": f"{NEMESIS}/f1", "type": "info", "f": kind, "value": one}
         ] * is_lost
-    meta = application_meta(with_other_client(CLUSTER, GUIDE, habits), "t", {"command": "pytest"}, ["a"])
+    meta = application_meta(with_other_client(CLUSTER, GUIDE, behaviours), "t", {"command": "pytest"}, ["a"])
     numbered = [{**one, "index": at} for at, one in enumerate([meta, *sorted(events, key=lambda one: one["time"])])]
     return judgement.judge(build_history(msgspec.convert(numbered, list[Event])))
 
@@ -66,7 +66,7 @@ def test_the_figures_that_an_earlier_release_has_stored_reach_the_summary():
 
 @pytest.mark.parametrize("kind", ["kill", "destroy"])
 def test_a_loss_is_explained_by_what_the_program_did(kind):
-    verdict = judged(is_lost=True, kind=kind, habits=[WEAK])
+    verdict = judged(is_lost=True, kind=kind, behaviours=[WEAK])
     text = " ".join([*verdict.summary.why, verdict.promise, *verdict.summary.advice])
     assert WEAK in text
     assert not any(words in text for words in ("copies", "no known cause", "--brokerlab-set"))

@@ -124,8 +124,8 @@ def test_a_connection_shows_what_weakens_an_acknowledgement(system, connection, 
 def test_a_connection_may_be_cut_anywhere_or_speak_another_protocol(system):
     for other, (sent, received), _, _ in CASES:
         for length in range(len(sent)):
-            habits = list(READERS[system](sent[:length], received))
-            assert other == system or not habits
+            behaviours = list(READERS[system](sent[:length], received))
+            assert other == system or not behaviours
 
 
 def test_a_connection_is_kept_in_order_up_to_its_first_gap():
@@ -146,9 +146,9 @@ def test_a_connection_is_kept_in_order_up_to_its_first_gap():
 
 
 def test_a_weak_acknowledgement_is_named_with_its_program():
-    (habit,) = READERS["kafka"](*produce(1, 7))
-    assert with_program(habit, "shop-1").text.startswith("shop-1 sent with acks=1")
-    assert with_program(habit, "") == habit
+    (behaviour,) = READERS["kafka"](*produce(1, 7))
+    assert with_program(behaviour, "shop-1").text.startswith("shop-1 sent with acks=1")
+    assert with_program(behaviour, "") == behaviour
 
 
 def test_a_connection_belongs_to_the_program_that_has_its_socket():

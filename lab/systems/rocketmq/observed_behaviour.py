@@ -36,11 +36,11 @@ def habits(sent: bytes, received: bytes) -> Sequence[Habit]:
     broadcasting: set[str] = set()
     for request in requests:
         with contextlib.suppress(ValueError, LookupError, TypeError, AttributeError):  # the broker refuses it, too
-            found += _habits_of(request, broadcasting)
+            found += _behaviours_of(request, broadcasting)
     return found
 
 
-def _habits_of(request: Command, broadcasting: set[str]) -> Iterator[Habit]:
+def _behaviours_of(request: Command, broadcasting: set[str]) -> Iterator[Habit]:
     """Yield what one request shows. A heartbeat adds its groups to ``broadcasting`` unless their members are known
     to divide the messages, so that no program covers for another.
 
