@@ -17,7 +17,7 @@ from lab.advice.assessment.result import (
 from lab.advice.assessment.trials.latency_cost import LatencyCost
 from lab.advice.config_parsing.configuration import Configuration, Location
 from lab.stages.results.spread import Difference, Spread
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 
 def row_with(row: Row, **changes) -> Row:
@@ -126,7 +126,7 @@ def candidate(*rows: Row, **more) -> Candidate:
 
 
 def exposure(system: str, run: str, **more) -> Exposure:
-    (loss,) = (loss for loss in product_named(system).known_losses() if loss.run == run)
+    (loss,) = (loss for loss in driver_named(system).known_losses() if loss.run == run)
     return Exposure(loss, loss.remedies, **more)
 
 

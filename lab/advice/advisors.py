@@ -1,4 +1,4 @@
-"""What the audit and the assessment know of a system beyond its `Product`, and the functions that find it by name."""
+"""What the audit and the assessment know of a system beyond its `Driver`, and the functions that find it by name."""
 
 import functools
 from abc import ABC, abstractmethod
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from checkers.declarations.loss_bounds import Outlook
 from lab.advice.loss_bounds import hazards_of
 from lab.plan.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.system_files.claims import claims_of_promise
 lazy from checkers.declarations.claims import Claims
 lazy from checkers.results.remarks import RemarkKind
@@ -56,11 +56,11 @@ class Advisor:
     """The recommendation that every assessment of these servers shows."""
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
-        """Return `Product.claims_without_server` with the whole `Outlook`: how much a failure can lose, which quorums
+        """Return `Driver.claims_without_server` with the whole `Outlook`: how much a failure can lose, which quorums
         the service needs, and the hazards of the settings. Raises ValueError and PlanError for wrong settings."""
-        product = product_of(plan)
-        claims = product.claims_without_server(plan, values)
-        file = product.system_file(plan)
+        driver = driver_of(plan)
+        claims = driver.claims_without_server(plan, values)
+        file = driver.system_file(plan)
         hazards = () if file is None else tuple(hazards_of(file.promise(plan)))
         return replace(claims, outlook=Outlook(hazards=hazards))
 
@@ -104,7 +104,7 @@ class ShippedAdvisor(Advisor, ABC):
     def light_load_suffices(self, plan: Plan) -> bool:
         """A small backlog might stay below a limit that removes messages by their number or size."""
         try:
-            limits = self.stated_claims(plan, product_of(plan).resolved_settings(plan)).limits
+            limits = self.stated_claims(plan, driver_of(plan).resolved_settings(plan)).limits
         except ValueError:  # a wrong setting, which the check of the plan reports
             return False
         return all(limit.messages is None for limit in limits)
@@ -117,7 +117,7 @@ def advisor_of(plan: Plan) -> Advisor:
 
 @functools.cache
 def advisor_named(system: str) -> Advisor:
-    """Return the advisor for a value of ``cluster.system``. An unknown name gets that of the default product."""
+    """Return the advisor for a value of ``cluster.system``. An unknown name gets that of the default driver."""
     if is_compose_file(system) or is_system_file(system):
         return Advisor()
     name = system_named(system)

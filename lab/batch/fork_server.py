@@ -23,7 +23,7 @@ from typing import Final
 from checkers.report.assets import templates
 from lab.interpreter import python_command
 from lab.stages.results.cpu_tuning import tuned_for_computing
-from lab.systems.registry import import_shipped_driver
+from lab.systems.registry import import_shipped_system
 from lab.version import commit
 from nodes.pidfd import open_pidfd
 
@@ -168,7 +168,7 @@ def _send(report: Connection, answer: object) -> None:
 def main() -> None:
     """Do the imports for the system that the argument names, and serve the requests that come through stdin."""
     gc.disable()  # collections would take a fifth of the time of the imports
-    import_shipped_driver(sys.argv[1])
+    import_shipped_system(sys.argv[1])
     prepare_forks(MODULES_OF_REAL_RUNS)
     gc.enable()
     try:

@@ -5,7 +5,7 @@ from typing import Final
 
 from lab.batch.admission import Demand
 from lab.stages.checking.checked_plan import CheckedPlan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
 CPUS_WITH_TIMER_SLACK: Final = 0.07
@@ -25,7 +25,7 @@ def plan_demand(checked: CheckedPlan) -> Demand:
 def _usual_demand(checked: CheckedPlan) -> Demand:
     """Return the CPUs and the memory that a run of this cluster needs under a light load. Servers with a costly start,
     such as JVMs, are counted by node; others get the default."""
-    if not product_of(checked.plan).has_costly_start:
+    if not driver_of(checked.plan).has_costly_start:
         return Demand()
     nodes = len(checked.topology.nodes)
     node_cpus = COSTLY_NODE.cpus if checked.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK

@@ -16,7 +16,7 @@ from lab.plan.schedules.chained_episodes import Steps, episodes_of, with_episode
 from lab.plan.schedules.faults import FaultPlan, fault_schedule, written_fault
 from lab.plan.schedules.waited_faults import after_waits, whole_ms
 from lab.plan.topology import topology_of
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
 
@@ -175,7 +175,7 @@ def _needed_limit(plan: Plan) -> Duration:
     """Return the shortest time limit that leaves the cluster time to serve again after the last fault."""
     ends_ns = [begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True)]
     end_ns = max(ends_ns, default=0)  # a plan that ages its stores may fail without any fault
-    is_quick = product_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
+    is_quick = driver_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
     whole_s = -(-(end_ns + (QUIET if is_quick else ELECTION).ns) // NS_PER_S)
     return max(min(MIN_TIME_LIMIT, plan.time_limit), Duration.seconds(whole_s))
 

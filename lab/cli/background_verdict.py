@@ -18,14 +18,14 @@ from lab.stages.judging_phase import judge_recording
 from lab.stages.results.index_page import write_index
 from lab.stages.results.settings import stored_plan
 from lab.stages.results.trusted_code import NO_CODE, TrustedCode, code_of_plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def _code_of(plan: Plan, show: Show) -> TrustedCode:
     """Return the user's code for the plan of the cluster that has just stopped. If a file cannot be loaded here, say
     why: the run is then judged as far as it can be."""
     try:
-        needs_survey = not plan.load.sends_messages and product_of(plan).survey is not None
+        needs_survey = not plan.load.sends_messages and driver_of(plan).survey is not None
         return code_of_plan(check_plan(plan).plan if needs_survey else plan)
     except LabError as error:
         show.line(str(error))

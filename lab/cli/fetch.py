@@ -22,11 +22,11 @@ from lab.systems.downloads.downloading import (
     reporting_to,
 )
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.servers import ShippedDownload, relatives
 
 DOWNLOADS: Final = {
-    **{name: download for name in sorted(ENTRIES) if (download := product_named(name).download())},
+    **{name: download for name in sorted(ENTRIES) if (download := driver_named(name).download())},
     **{name: ShippedDownload(name) for name in relatives()},
 }
 SYSTEMS: Final = list(DOWNLOADS)

@@ -29,7 +29,7 @@ lazy from lab.plan.plan_template import new_plan
 lazy from lab.plan.settings.assignments import key_of
 lazy from lab.plan.shipped_plans import is_shipped, render_plans, shipped_text
 lazy from lab.plan.synonyms import nearest
-lazy from lab.systems.registry import product_named
+lazy from lab.systems.registry import driver_named
 lazy from lab.systems.system_files.templates import first_plan, first_system_file, plan_for
 
 
@@ -137,7 +137,7 @@ def _new_plan(
     name = system_named(str(system or ""))
     if name and not is_system(name):
         raise PlanError(f"--system {name}: no such system, and no file NAME.py or NAME.yml{nearest(name, ENTRIES)}")
-    if mode and product_named(name).download() is None:
+    if mode and driver_named(name).download() is None:
         raise click.UsageError("--mode needs --system with the name of a broker, such as kafka")
     if listed:
         end(ExitCode.VALID, render_plans(name))

@@ -42,7 +42,7 @@ from lab.stages.checking.cpu_savings import cpu_savings
 from lab.stages.checking.options import RunOptions, apply_options
 from lab.stages.checking.remedied import with_changes
 from lab.stages.checking.slow_consumers import BACKLOG_S, backlog_load
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 RUN: Final = {"text": "The leader is killed under load and comes back.", "time_limit": "20s"}
 FIRST_FAULT_AT: Final = "5s"
@@ -65,14 +65,14 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     tables = {**RUN, **configuration.tables}
     tables["load"] = _add_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
     plan = _parse_plan(tables, configuration)
-    product = product_of(plan)
-    if product.survey is not None:
+    driver = driver_of(plan)
+    if driver.survey is not None:
         return replace(configuration, tables=tables | {"fault": [PLAIN_KILL]})
 
     tables["load"] = _add_defaults(tables["load"], advisor_of(plan).usual_load(plan))
     tables = _add_consumers(tables, configuration)
     plan = _parse_plan(tables, configuration)
-    settings = product.resolved_settings(plan, configuration.value_origins)
+    settings = driver.resolved_settings(plan, configuration.value_origins)
     claims = _claims(plan, settings)
     if claims.successor == "by-hand":
         tables["cluster"] = _add_defaults(tables["cluster"], BY_HAND)
@@ -148,13 +148,13 @@ def _claims(plan: Plan, settings: Resolved) -> Claims:
     Without its server or client library, a system's timers are unknown, so a time for the election is assumed. Raises
     PlanError.
     """
-    product = product_of(plan)
+    driver = driver_of(plan)
     try:
         stated = advisor_of(plan).stated_claims(plan, settings)
     except (ValueError, ArithmeticError) as error:
         raise PlanError(str(error)) from None
     try:
-        return msgspec.structs.replace(product.claims(plan), outlook=stated.outlook)
+        return msgspec.structs.replace(driver.claims(plan), outlook=stated.outlook)
     except SetupError:
         return msgspec.structs.replace(stated, election_s=ASSUMED_ELECTION_S if stated.fails_over else 0.0)
 

@@ -18,7 +18,7 @@ from lab.show import Show
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.draining.store_evidence import store_evidence
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.system_files.adapter import SystemOfFile
 from lab.systems.system_files.api import REPLICA, Delivery, NotStored
 from lab.systems.system_files.calls.trial import OperationsTrial
@@ -43,7 +43,7 @@ class WrongMethodError(Exception):
 
 def has_idle_consumer(plan: Plan) -> bool:
     """Return whether the plan's system file has a consumer that the plan does not use; the trial shall try it, too."""
-    file = product_of(plan).system_file(plan)
+    file = driver_of(plan).system_file(plan)
     return file is not None and plan.load.sends_messages and not plan.load.consumes and file.has("consumer")
 
 
@@ -52,7 +52,7 @@ def try_contract(checked: CheckedPlan, out: Path, show: Show) -> None:
 
     Raises WrongMethodError, whose text also says where the nodes' logs are kept; otherwise they are deleted.
     """
-    if product_of(checked.plan).system_file(checked.plan) is None:
+    if driver_of(checked.plan).system_file(checked.plan) is None:
         raise PlanError(f"no system file describes the system {checked.plan.cluster.system}, so there is none to try")
     clean()
     folder = RunDir.create(out, FOLDER)

@@ -41,8 +41,8 @@ from lab.plan.topology import has_effect
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.checking.options import RunOptions, apply_options
 from lab.stages.checking.remedied import with_changes
-from lab.systems.product import RELEASE_TIME_LIMIT
-from lab.systems.registry import product_of
+from lab.systems.driver import RELEASE_TIME_LIMIT
+from lab.systems.registry import driver_of
 from nemesis.effects import Effect
 
 DEFAULT: Final = "default"
@@ -78,7 +78,7 @@ def planned_trial(
             "leave that step out, or add --event default"
         )
     if fault_schedule(plan, plan.seed or 0):
-        return tables, source, TrialScope(checked, product_of(plan).claims(plan), Obstruction.OTHER_FAULTS)
+        return tables, source, TrialScope(checked, driver_of(plan).claims(plan), Obstruction.OTHER_FAULTS)
     tables.pop("nemesis", None)  # it draws none, or only by the lab's own load
     if event not in (None, DEFAULT):
         faulted, scope = _with_event(tables, checked, application, str(event))
@@ -100,7 +100,7 @@ def _settings_for_consumers(plan: Plan, application: Application) -> dict[str, s
     if not application.reports_handled:
         return {}
     members = max(Counter(application.groups).values(), default=len(application.consumers))
-    return product_of(plan).settings_for_consumers(plan, members)
+    return driver_of(plan).settings_for_consumers(plan, members)
 
 
 def _tables_with(remedy: Remedy, options: RunOptions) -> tuple[dict[str, Any], Source]:
@@ -119,7 +119,7 @@ def _chooses_brokers(options: RunOptions) -> bool:
 def _status_plan(tables: Mapping[str, Any], source: Source, application: Application) -> StatusPlan | None:
     """Return the plan that tests only the send status on this cluster; None if that cannot be done there."""
     plan = checked_trial(tables, source, application)[0].plan
-    procedure = product_of(plan).claims(plan).return_procedure
+    procedure = driver_of(plan).claims(plan).return_procedure
     chosen, target = _with_operator(tables, plan, application, {"returns": procedure.returns} if procedure else {})
     steps = status_faults(target)
     return StatusPlan(chosen | {"fault": steps, "time_limit": time_limit_of(steps)}, source) if steps else None
@@ -162,7 +162,7 @@ def _with_default_faults(
 ) -> tuple[dict[str, Any], TrialScope]:
     """The faults last until the cluster has reacted. A time limit that the user has set shortens each of them."""
     plan = checked.plan
-    procedure = product_of(plan).claims(plan).return_procedure
+    procedure = driver_of(plan).claims(plan).return_procedure
     obstruction = Obstruction.OPTIONS if application.once or application.max_failed is not None else None
     obstruction = Obstruction.BOUNDS if plan.judge.bounds else obstruction
     for keys in ({"returns": procedure.returns} if procedure else {}, {}):  # only a further failover needs the first

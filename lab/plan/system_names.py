@@ -1,4 +1,4 @@
-"""The only list of the systems that come with the lab. `lab.systems.registry` finds their products.
+"""The only list of the systems that come with the lab. `lab.systems.registry` finds their drivers.
 
 It lies here because reading a plan needs the names. Help texts show them too, so it imports nothing of the lab.
 """
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 class Entry(NamedTuple):
     """What is known of a system before any of its code is imported."""
 
-    module: str  # below lab.systems; it has an instance PRODUCT
+    module: str  # below lab.systems; it has an instance DRIVER
     has_system_file: bool = True  # as lab/systems/NAME/system.py
     remark: str = ""  # for help texts, if the name alone does not say what it is
     default_release: str = ""
@@ -24,26 +24,26 @@ class Entry(NamedTuple):
 
 OWN_NODES: Final = "python"
 ENTRIES: Final[Mapping[str, Entry]] = {
-    OWN_NODES: Entry("rocketmq.built_in.own_product", has_system_file=False, remark="the built-in brokers"),
+    OWN_NODES: Entry("rocketmq.built_in.own_driver", has_system_file=False, remark="the built-in brokers"),
     "nats": Entry(
-        "nats.product",
+        "nats.driver",
         default_release="2.15.3",  # 2.15.4 needs Go 1.27
         tested=(
             *("2.9.25", "2.10.17", "2.10.18", "2.10.19", "2.10.22", "2.10.23"),
             *("2.12.1", "2.14.10", "2.15.0", "2.15.3", "2.15.4"),
         ),
     ),
-    "valkey": Entry("valkey.product", default_release="9.1.0", tested=("9.0.3", "9.1.0")),
-    "kafka": Entry("kafka.product", default_release="4.4.0", tested=("3.7.0", "3.9.1", "4.1.0", "4.4.0")),
+    "valkey": Entry("valkey.driver", default_release="9.1.0", tested=("9.0.3", "9.1.0")),
+    "kafka": Entry("kafka.driver", default_release="4.4.0", tested=("3.7.0", "3.9.1", "4.1.0", "4.4.0")),
     "rocketmq": Entry(
-        "rocketmq.apache.product",
+        "rocketmq.apache.driver",
         has_system_file=False,
         remark="a release of Apache RocketMQ",
         default_release="5.5.1",
         tested=("4.9.3", "4.9.7", "5.1.4", "5.2.0", "5.3.3", "5.4.0", "5.5.0", "5.5.1"),
     ),
     "rabbitmq": Entry(
-        "rabbitmq.product", default_release="4.2.5", tested=("3.10.5", "3.10.8", "3.12.13", "3.13.7", "4.2.5")
+        "rabbitmq.driver", default_release="4.2.5", tested=("3.10.5", "3.10.8", "3.12.13", "3.13.7", "4.2.5")
     ),
 }
 """The systems by the name that plans give them. A port of a compose file is offered to their drivers in this order."""

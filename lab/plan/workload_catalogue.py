@@ -105,7 +105,7 @@ DEFAULT_CLIENTS: Final = 12
 CALLS: Final = Workload(
     name=f"FILE{FILE_SUFFIX}",
     says="call the operations of your own workload, which a model judges",
-    traits=Traits(model=ModelTraits(name="")),  # only the executed file knows the model: see `Product.workload`
+    traits=Traits(model=ModelTraits(name="")),  # only the executed file knows the model: see `Driver.workload`
     has_consumers=False,
     checks=("operations-linearizable",),
 )

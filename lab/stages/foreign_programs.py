@@ -11,7 +11,7 @@ from checkers.text.passwords import masked_program_arguments, masked_shell_comma
 from lab.plan.plan import OWN_MONITOR, Plan, names_folder
 from lab.plan.system_names import is_system_file
 from lab.stages.checking.checked_plan import check_plan
-from lab.systems import product_of
+from lab.systems import driver_of
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
@@ -28,7 +28,7 @@ def render_before_batch(plan: Plan) -> list[str]:
     A batch of runs prints them once at its start, since each run's own output is hidden. Raises PlanError and
     SetupError.
     """
-    is_compose_file = product_of(plan).survey is not None
+    is_compose_file = driver_of(plan).survey is not None
     # Only the check of the plan reads a compose file's services.
     service_sentences = check_plan(plan).about_services if is_compose_file else ()
     return [*render_foreign_programs(plan), *service_sentences]
@@ -59,7 +59,7 @@ def _notice_sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     yield from (f"the plan runs the code in the file {path}" for path in plan.files)
     if is_full_run and plan.monitor.webhook:
         yield f"the plan accepts alerts from other machines at {plan.monitor.webhook}"
-    for program in product_of(plan).foreign_programs(plan):
+    for program in driver_of(plan).foreign_programs(plan):
         yield f"the plan runs {program}"
     yield from _load_sentences(plan, starts_clients=is_full_run)
 

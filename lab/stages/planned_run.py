@@ -39,7 +39,7 @@ from lab.stages.starting.start_phase import (
     start_nodes,
 )
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems import product_of
+from lab.systems import driver_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.targets import names_clients
@@ -111,7 +111,7 @@ class Run:
             pool,
             self.show,
             time_limit_ns=self.plan.time_limit.ns,
-            awaits_recovery=self.plan.is_open_ended or product_of(self.plan).recovers_slowly,
+            awaits_recovery=self.plan.is_open_ended or driver_of(self.plan).recovers_slowly,
             on_refusal=self._fail,
         )
 
@@ -133,7 +133,7 @@ class Run:
 
         If faults kill clients, the pool must be able to restart them.
         """
-        overtime_ns = product_of(self.plan).overtime_ns
+        overtime_ns = driver_of(self.plan).overtime_ns
         specs = worker_specs(self.cluster, self.recording, client_factory, overtime_ns)
         kills_clients = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
         self._load.pool.fork(specs, may_restart=kills_clients)
@@ -158,7 +158,7 @@ class Run:
 
     def finish(self, out: Path) -> None:
         """After the judging, write phases.json and the index page of the runs in ``out``. If the cluster has worked,
-        let the product cache what shortens its next start."""
+        let the driver cache what shortens its next start."""
         if self._phase_meter is not None:
             self._phase_meter.end(Phase.JUDGING)
             with contextlib.suppress(OSError):  # no verdict depends on it
@@ -170,7 +170,7 @@ class Run:
     def _speed_up_next_start(self) -> None:
         if self.timings.first_ack is not None and not self.interrupted:
             node_folders = [self.folder.node(node) for node in self._nodes]
-            product_of(self.plan).prepare_next_start(self.plan, node_folders, self.show.line)
+            driver_of(self.plan).prepare_next_start(self.plan, node_folders, self.show.line)
 
     # --- inside the loop
 
@@ -339,7 +339,7 @@ class Run:
 
     def _has_overtime(self) -> bool:
         """Return whether the plan or the tested system lets the load go on past its time limit."""
-        return self.plan.is_open_ended or bool(product_of(self.plan).overtime_ns)
+        return self.plan.is_open_ended or bool(driver_of(self.plan).overtime_ns)
 
     def _cancel_waiting_faults(self) -> None:
         """Cancel the faults that have not begun, by stopping the clock on which they wait. The load goes on with a new

@@ -21,7 +21,7 @@ from lab.stages.checking.faults import impossible_faults
 from lab.stages.checking.reachable_gates import gate_warnings, refuse_unreachable_gates
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.run_size import run_size
-from lab.systems import product_of
+from lab.systems import driver_of
 from nemesis.catalogue import parse
 
 
@@ -34,7 +34,7 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
     plan = result.compose_plan or plan_to_show(tables, source)  # the former only for a docker-compose file
     refuse_unreachable_gates(plan)
     remarks = [*render_foreign_programs(plan), *result.remarks, *gate_warnings(plan)]
-    plan, _ = with_time_for_distance(with_paced_polls(product_of(plan).with_usual_routing(plan)))
+    plan, _ = with_time_for_distance(with_paced_polls(driver_of(plan).with_usual_routing(plan)))
     return preview(plan, as_json=as_json, missing=result.missing, remarks=remarks)
 
 
@@ -120,7 +120,7 @@ def _render_topology(plan: Plan) -> Iterator[str]:
     for a compose file whose services are not known yet."""
     topology = topology_of(plan)
     load = plan.load
-    is_compose_file = product_of(plan).survey is not None
+    is_compose_file = driver_of(plan).survey is not None
     if is_compose_file and not plan.cluster.services:
         return
     if topology.namesrvs:

@@ -7,7 +7,7 @@ from lab.load.workloads.pacing import READ_PAUSE_S
 from lab.plan.plan import Plan
 from lab.plan.system_names import is_compose_file
 from lab.plan.topology import Topology, disk_of, topology_of
-from lab.systems import product_of
+from lab.systems import driver_of
 
 MB: Final = 10**6
 STORE_OVERHEAD_BYTES: Final = 250
@@ -62,7 +62,7 @@ def run_size(plan: Plan) -> RunSize:
 def _idle_polls_per_s(plan: Plan, topology: Topology) -> float:
     """Return how often all consumers and readers together ask for messages while there are none."""
     load = plan.load
-    polls = product_of(plan).polls_per_round(plan)
+    polls = driver_of(plan).polls_per_round(plan)
     of_consumer = polls and polls / (load.poll_pause.s + polls * SHORTEST_POLL_S)
     return load.consumers * of_consumer + load.readers * len(topology.queues) / READ_PAUSE_S
 
@@ -86,4 +86,4 @@ def has_stores_in_folder(plan: Plan) -> bool:
 
 def has_stores_in_memory(plan: Plan) -> bool:
     """Tell whether each stored message takes memory."""
-    return not has_stores_in_folder(plan) or product_of(plan).keeps_messages_in_memory
+    return not has_stores_in_folder(plan) or driver_of(plan).keeps_messages_in_memory

@@ -1,18 +1,18 @@
 """The systems under test, each in a folder of its own. The `registry` finds them; the lab uses all of them through
-`product` before a cluster exists, and through `interface.contract` while it runs.
+`driver` before a cluster exists, and through `interface.contract` while it runs.
 
 `kafka`, `nats`, `rabbitmq` and `valkey` each have a `system.py`, whose method `program` returns the command of a node;
 that which starts Kafka is built in `kafka.servers`. `lab.hosts.processes.supervisor` runs such a command.
-`system_files` adapts such drivers to the contract, also those of users. Only a product acts on the name of a mode, and
-only this package and `lab.plan` may ask which kind of system a plan names.
+`system_files` adapts such system files to the contract, also those of users. Only a driver acts on the name of a mode,
+and only this package and `lab.plan` may ask which kind of system a plan names.
 """
 
-from lab.systems.registry import product_of as product_of
+from lab.systems.registry import driver_of as driver_of
 lazy from lab.plan.plan import Plan
 lazy from lab.plan.schedules.tolerated_faults import Envelope, envelope_for, with_operations
 
 
 def envelope_of(plan: Plan) -> Envelope:
     """Return the faults and operations that the system of a checked plan promises to survive with its settings."""
-    claims = product_of(plan).claims(plan)
+    claims = driver_of(plan).claims(plan)
     return with_operations(envelope_for(claims), plan, claims)

@@ -19,7 +19,7 @@ from lab.plan.plan import ROCKETMQ, Plan
 from lab.show import Show
 from lab.systems.downloads.downloading import Needed, cache_root, only_download, reporting_to
 from lab.systems.interface.changes import changes_of
-from lab.systems.registry import product_named, product_of
+from lab.systems.registry import driver_named, driver_of
 lazy from lab.systems.toolchains.jdk import fetch_java, fetched_jdk, java_of, java_program
 
 OFFLINE: Final = "BROKERLAB_OFFLINE"
@@ -72,8 +72,8 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
     if not plan.simulated:
         require_linux()  # before minutes of downloads
     rolled = [change.version for _, change in changes_of(plan) if change.version]
-    for version in (product_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
-        for needed in product_of(plan).needed_downloads(plan, version):
+    for version in (driver_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
+        for needed in driver_of(plan).needed_downloads(plan, version):
             _obtain(needed)
     number = plan.cluster.java if plan.cluster.system == ROCKETMQ else 0
     if (number or plan.load.client == "java") and (fetches := _fetches.get()):
@@ -90,7 +90,7 @@ def published_releases(system: str, like: str) -> list[str]:
 
     They come from the registry if `may_fetch`, and else from its last answer. Raises SetupError.
     """
-    download = product_named(system).download()
+    download = driver_named(system).download()
     fetches = _fetches.get()
     assert download is not None
     relative = "".join(re.findall(r"^([a-z]+)-", like))  # of a version such as redis-7.2.11
@@ -108,7 +108,7 @@ def published_releases(system: str, like: str) -> list[str]:
 
 
 def _obtain(needed: Needed) -> bool:
-    download = product_named(needed.system).download()
+    download = driver_named(needed.system).download()
     fetches = _fetches.get()
     if download is None or download.is_complete(needed.version, needed.parts):
         return True

@@ -1,4 +1,4 @@
-"""Finds the `Product` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
+"""Finds the `Driver` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
 
 import contextlib
 from collections.abc import Iterable, Sequence
@@ -8,33 +8,33 @@ from importlib import import_module
 from lab.plan.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, is_compose_file, is_system_file, system_named
 lazy from checkers.node_logs.traces import LossTrace, Recognized
 lazy from lab.plan.plan import Plan
+lazy from lab.systems.driver import Driver
 lazy from lab.systems.interface.known_losses import KnownLoss
-lazy from lab.systems.product import Product
 
 
-def product_of(plan: Plan) -> Product:
-    """Return the product that a plan tests."""
-    return product_named(plan.cluster.system)
+def driver_of(plan: Plan) -> Driver:
+    """Return the driver of the system that a plan tests."""
+    return driver_named(plan.cluster.system)
 
 
 @cache
-def product_named(system: str) -> Product:
-    """Return the product for a value of ``cluster.system``: a name, or the path of a system file or a compose file.
+def driver_named(system: str) -> Driver:
+    """Return the driver for a value of ``cluster.system``: a name, or the path of a system file or a compose file.
 
-    An unknown name gets the default product, so that the other mistakes of its plan are found together with that one.
+    An unknown name gets the default driver, so that the other mistakes of its plan are found together with that one.
     No cluster starts from such a plan.
     """
     if is_compose_file(system):
-        module = "compose.product"
+        module = "compose.driver"
     elif is_system_file(system):
-        module = "system_files.product"
+        module = "system_files.driver"
     else:
         module = ENTRIES.get(system_named(system), ENTRIES[OWN_NODES]).module
-    product: Product = import_module(f"lab.systems.{module}").PRODUCT
-    return product
+    driver: Driver = import_module(f"lab.systems.{module}").DRIVER
+    return driver
 
 
-def import_shipped_driver(system: str) -> None:
+def import_shipped_system(system: str) -> None:
     """Import the system file of a shipped system with its client library, for runs that are forked later. Any other
     value of ``cluster.system`` loads nothing."""
     if system in SHIPPED_SYSTEMS:
@@ -45,13 +45,13 @@ def import_shipped_driver(system: str) -> None:
 def known_losses_of(name: str) -> Sequence[KnownLoss]:
     """Return the known losses of the listed system with this name; none for any other text, so that a name from a
     history never loads a file."""
-    return product_named(name).known_losses() if _is_vendors(name) else ()
+    return driver_named(name).known_losses() if _is_vendors(name) else ()
 
 
 def delays_after_election(name: str, trace: LossTrace) -> Iterable[Recognized]:
     """Return what the listed system with this name recognizes in a `DELAYED` trace; nothing for any other text."""
-    return product_named(name).delays_after_election(trace) if _is_vendors(name) else ()
+    return driver_named(name).delays_after_election(trace) if _is_vendors(name) else ()
 
 
 def _is_vendors(name: str) -> bool:
-    return name in ENTRIES and name != OWN_NODES  # our nodes have no known defects, and loading a product takes time
+    return name in ENTRIES and name != OWN_NODES  # our nodes have no known defects, and loading a driver takes time

@@ -7,7 +7,7 @@ from lab.advice.discovery.reading import read_configuration
 from lab.plan.mistakes import Source
 from lab.plan.planfile import tables_text
 from lab.stages.checking.checked_plan import check_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.live.dumped_clusters import dumped
 
 pytestmark = [pytest.mark.live("private-mounts"), pytest.mark.thorough]
@@ -68,7 +68,7 @@ CLUSTERS = {
 
 def claims_of(configuration):
     plan = check_tables(configuration.tables, Source(configuration.name)).plan
-    return msgspec.to_builtins(product_of(plan).claims(plan))
+    return msgspec.to_builtins(driver_of(plan).claims(plan))
 
 
 def assert_same_cluster(folder):

@@ -4,7 +4,7 @@ import pytest
 
 from lab.errors import SetupError
 from lab.plan.planfile import tables_text
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tests.live.judged import lab
 from tests.marked_secrets import SECRET, SERVER_SECRETS, cluster_table, marked_files, marked_lines
 from tests.servers import server_or_skip
@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.live, pytest.mark.thorough]
 def test_an_assessment_and_its_runs_show_no_secret(system, key, tmp_path):
     cluster = cluster_table(system) | {"replicas": 1}
     try:
-        product_named(system).download().fetch(cluster["version"], ())
+        driver_named(system).download().fetch(cluster["version"], ())
     except SetupError as error:
         pytest.skip(f"this machine lacks the server {system}: {error}")
     (plan := tmp_path / "plan.toml").write_text(tables_text({"cluster": cluster, "broker": {key: SECRET}}))

@@ -11,7 +11,7 @@ from lab.batch.partitions.measured_cut import cut_of, with_cut
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
 from lab.stages.loading.service_trends import LEAST_STAY_S
 from lab.stages.results.outcome import read_outcome
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.model.answer import answer_about
 from tests.model.scenario import ELECTION_S, STALL_S, TIMEOUT_S, Behaviour, Scenario, Shape
 from tests.model.virtual_run import recorded_plan, write_system_file
@@ -44,7 +44,7 @@ def cell(name, copies, folder):
     tables = without_faults(scenario.plan_tables(write_system_file(scenario, folder)))
     tables["load"]["clients"] = 12
     cluster = check_tables(tables, NOWHERE).plan
-    claims = product_of(cluster).claims(cluster)
+    claims = driver_of(cluster).claims(cluster)
     (cut,), _ = chosen_cuts([name], cluster, claims)
     checked = check_tables(tables_with_cut(tables, cut, cluster, claims), NOWHERE)
     run, record = recorded_plan(scenario, checked, folder)

@@ -7,7 +7,7 @@ import pytest
 from lab.errors import PlanError
 from lab.plan.planfile import build_plan
 from lab.stages.checking.checked_plan import check_plan
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.version import ROOT, VERSION
 
 RELEASES = re.findall(r"(?m)^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(encoding="utf-8"))
@@ -22,7 +22,7 @@ def checked(version, rolled_to=""):
 @pytest.mark.parametrize("version", WITH_VERSIONS_OF_NODES)
 def test_the_run_names_the_version_that_the_nodes_really_have(version):
     result = checked(version)
-    assert product_of(result.plan).version(result.plan) == VERSION
+    assert driver_of(result.plan).version(result.plan) == VERSION
     assert bool(result.remarks) == (version != VERSION)
 
 

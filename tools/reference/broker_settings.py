@@ -8,7 +8,7 @@ from lab.plan.settings.resolved import Resolved
 from lab.plan.system_names import ENTRIES
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
 from lab.stages.checking.options import RunOptions, apply_options, default_tables
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tools.reference.table import Table, code, codes
 
 HEAD: Final = ("setting, and its other spellings", "of the", "vendor's default", "remarks")
@@ -18,11 +18,11 @@ def tables() -> Iterator[Table]:
     """Yield the modes, and then a table for each broker that the lab downloads."""
     yield Table("Modes", ("system", "mode", "topology", "further nodes", "versions"), [*_mode_rows()])
     for name in ENTRIES:
-        product = product_named(name)
-        if (download := product.download()) is None:
+        driver = driver_named(name)
+        if (download := driver.download()) is None:
             continue
         options = RunOptions(system=name, version=download.default_version)
-        settings = product.resolved_settings(plan_of_tables(apply_options(default_tables(options), options), NOWHERE))
+        settings = driver.resolved_settings(plan_of_tables(apply_options(default_tables(options), options), NOWHERE))
         rows = [_row(setting, settings) for setting in settings.declared if not setting.secret]
         if secrets := [key for setting in settings.declared if setting.secret for key in _keys(setting)]:
             rows.append((codes(secrets), "", "", "Their values are never shown."))
@@ -31,8 +31,8 @@ def tables() -> Iterator[Table]:
 
 def _mode_rows() -> Iterator[tuple[str, ...]]:
     for name in ENTRIES:
-        product = product_named(name)
-        for mode in product.modes() if product.download() else ():
+        driver = driver_named(name)
+        for mode in driver.modes() if driver.download() else ():
             nodes = ", ".join(f"{count} × `{role}`" for role, count in mode.roles.items() if count)
             bounds = {"from": mode.since, "before": mode.removed_in, "by default": mode.default_version}
             versions = ", ".join(f"{word} {version}" for word, version in bounds.items() if version)

@@ -16,7 +16,7 @@ from lab.systems.interface.known_losses import (
     versions_text,
 )
 from lab.systems.interface.reproductions import ControlKind, Fix, LostMessages
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tools.reference.report_links import with_links
 from tools.reference.table import Section, Table, code, table_markdown
 
@@ -59,7 +59,7 @@ def parts() -> Iterator[Table | Section]:
     yield Table("Overview", ("id", "system", "releases", "loses messages", "category"), rows)
     yield Section("How to read an entry", _GUIDE)
     for system, defects in defects_by_system().items():
-        if losses := [loss for loss in product_named(system).known_losses() if not loss.is_defect]:
+        if losses := [loss for loss in driver_named(system).known_losses() if not loss.is_defect]:
             yield Section(f"{code(system)}: losses by design", with_links(_losses_table(losses), system))
         for loses_messages, heading in _HEADINGS.items():
             if entries := [_entry(system, defect) for defect in defects if defect.loses_messages is loses_messages]:

@@ -8,7 +8,7 @@ from lab.load.workloads import api
 from lab.plan.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plan.system_names import OWN_NODES, SHIPPED_SYSTEMS
 from lab.plan.workload_catalogue import CALLS, WORKLOADS, Workload
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tools.reference.system_files import class_tables
 from tools.reference.table import Table, code, codes
 
@@ -34,7 +34,7 @@ def tables() -> Iterator[Table]:
 
 def _system_specific_workloads() -> list[dict[str, str]]:
     """Return for each system the workloads that its adapter defines, as descriptions by name."""
-    return [dict(product_of(plan).own_workloads(plan)) for plan in _PLAN_BY_SYSTEM.values()]
+    return [dict(driver_of(plan).own_workloads(plan)) for plan in _PLAN_BY_SYSTEM.values()]
 
 
 def _description_table(own_workloads: Mapping[str, str]) -> Table:
@@ -63,7 +63,7 @@ def _system_specific_rows(workloads_by_system: Sequence[Mapping[str, str]]) -> I
 
 def _user_file_row() -> list[str]:
     """Return the row that says for each system whether it runs a user's own workload file (`CALLS`)."""
-    cells = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_BY_SYSTEM.values()]
+    cells = ["yes" if driver_of(plan).takes_own_workloads else "no" for plan in _PLAN_BY_SYSTEM.values()]
     return [code(CALLS.name), *cells]
 
 
@@ -71,6 +71,6 @@ def _built_in_row(workload: Workload) -> list[str]:
     """Return a workload's name, and for each column whether it runs there with the default settings."""
     cells = [code(workload.name)]
     for plan in _PLAN_BY_SYSTEM.values():
-        unmet = product_of(plan).unmet_needs(plan)
+        unmet = driver_of(plan).unmet_needs(plan)
         cells.append("yes" if unmet.keys().isdisjoint(workload.needs) else "no")
     return cells

@@ -8,7 +8,7 @@ from typing import Any, Final
 from lab.plan.aging_table import ROLLED_FILE
 from lab.plan.plan import Plan
 from lab.plan.schedules.aged_plans import MESSAGES_PER_FILE
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 FILL_S: Final = 4
 
@@ -28,9 +28,9 @@ def aged_log(plan: Plan) -> AgedLog:
     The additions are settings for small log files, and a message size that fills one in `FILL_S` seconds. If the lab
     cannot see or hasten the roll of a file, the run only waits for as many messages as are sent in that time.
     """
-    product = product_of(plan)
-    can_see_files = not plan.simulated and product.survey is None
-    roll_sign = product.aging_signs(plan).get(ROLLED_FILE) if can_see_files else None
+    driver = driver_of(plan)
+    can_see_files = not plan.simulated and driver.survey is None
+    roll_sign = driver.aging_signs(plan).get(ROLLED_FILE) if can_see_files else None
     messages = FILL_S * plan.load.rate
     if roll_sign is None or not roll_sign.file_bytes or not plan.load.rate:
         return AgedLog(aging={"messages": messages})

@@ -11,7 +11,7 @@ from lab.errors import PlanError, SetupError
 from lab.plan.workload_catalogue import WORKLOADS, workload_names
 from lab.plan.workload_needs import need_mistakes
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 RATE_OF_PRODUCER: Final = 25
 """A producer has one send under way, so it keeps this rate while answers take up to 40 ms."""
@@ -54,7 +54,7 @@ def _refuse_unmet_needs(configuration: Configuration) -> None:
     run and before a download."""
     plan = plan_of_tables(configuration.tables, NOWHERE)
     try:
-        unmet_needs = product_of(plan).unmet_needs(plan)
+        unmet_needs = driver_of(plan).unmet_needs(plan)
     except SetupError:  # a client library or the survey of a compose file is missing; the full check comes later
         return
     if mistake := next(need_mistakes(plan, unmet_needs), None):

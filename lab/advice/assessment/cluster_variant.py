@@ -36,7 +36,7 @@ from lab.stages.checking.cpu_savings import cpu_savings
 from lab.stages.checking.remedied import lacking_changes, present_topology, with_changes
 from lab.stages.checking.slow_consumers import BACKLOG_S, CONSUMED_SHARE, backlog_load
 from lab.systems.interface.modes import mode_named
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 Changes = Mapping[str, str]
 """Settings by the names under which --set takes them, and a topology: the flat form of a `Remedy`."""
@@ -133,11 +133,11 @@ class Variant:
         """The facts about this cluster that a failure event needs to choose its faults, such as its nodes, its timers
         and its guarantees."""
         plan = self.plan
-        product = product_of(plan)
-        system_file = product.system_file(plan)
+        driver = driver_of(plan)
+        system_file = driver.system_file(plan)
         has_leading_roles = system_file is not None and system_file.has("leads")
         return Target(
-            product.claims(without_consumers(plan)),
+            driver.claims(without_consumers(plan)),
             self.checked.topology,
             plan.load.route_poll.s,
             self._no_consumers,
@@ -160,7 +160,7 @@ class Variant:
     def has_costly_start(self) -> bool:
         """Whether its servers need so much CPU time to start that this, and not their timers, limits how fast runs
         go."""
-        return product_of(self.plan).has_costly_start
+        return driver_of(self.plan).has_costly_start
 
     def event_plan(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
         """Return the checked plan that runs an event on this cluster. `holds_fsyncs` is false on a machine that cannot
@@ -205,7 +205,7 @@ class Variant:
             load = backlog_load(self.claims, self.plan.load.consumers, rate, message_bytes) | load
             consume_within_s += BACKLOG_S
         loaded, _ = plan_from_tables({**self._tables, "load": {**self._tables.get("load", {}), **load}})
-        consume_within_s = max(consume_within_s, product_of(loaded).with_needs(loaded).drain.consume_within.s)
+        consume_within_s = max(consume_within_s, driver_of(loaded).with_needs(loaded).drain.consume_within.s)
         drain = {"consume_within": f"{consume_within_s:.0f}s", **self._tables.get("drain", {})}
         if event.may_hang_leader and rate <= BRIEF_DRAIN_RATE:
             drain = {"budget": BRIEF_DRAIN, **drain}
@@ -215,7 +215,7 @@ class Variant:
     def checkpoint_period_s(self) -> float:
         """The seconds between two checkpoints of the brokers, for events that wait for one. It is 0 if the brokers
         write none, or too rarely to wait for it."""
-        sign = product_of(self.plan).aging_signs(self.plan).get(CHECKPOINT)
+        sign = driver_of(self.plan).aging_signs(self.plan).get(CHECKPOINT)
         return sign.period_s if sign is not None and sign.period_s <= LONGEST_PERIOD_S else 0.0
 
     def latency_plan(self, seed: int) -> Plan:
@@ -262,14 +262,14 @@ class Variant:
 
         The change is `key`=`value`. The clause is empty unless `key` is "--mode", and that mode needs other clients.
         """
-        mode = mode_named(product_of(self.plan).modes(), value) if key == f"--{MODE}" else None
+        mode = mode_named(driver_of(self.plan).modes(), value) if key == f"--{MODE}" else None
         return mode.needs_of_clients if mode else ""
 
     def drop_application_changes(self, changes: Changes) -> dict[str, str]:
         """Return the changes without those that need a changed application: settings of the clients, and a move to a
         mode that needs other clients."""
         kept = {key: value for key, value in changes.items() if self.change_kind(key) is not ChangeKind.APPLICATION}
-        return without_mode_for_other_clients(kept, product_of(self.plan).modes(), self.checked.settings.declared)
+        return without_mode_for_other_clients(kept, driver_of(self.plan).modes(), self.checked.settings.declared)
 
     def _raised_load(self, event: Event) -> dict[str, int]:
         """Return the load figures, such as {"rate": 200}, of which an event needs more than this cluster's usual load
@@ -355,8 +355,8 @@ def _derive_claims(checked: CheckedPlan) -> Claims:
     The member `outlook` is filled in, too: how much may be lost at most, and which other setups are known. Raises
     PlanError if a setting has a value from which that cannot be computed.
     """
-    product = product_of(checked.plan)
-    claims = product.claims(checked.plan)
+    driver = driver_of(checked.plan)
+    claims = driver.claims(checked.plan)
     try:
         outlook = advisor_of(checked.plan).stated_claims(checked.plan, checked.settings).outlook
         return msgspec.structs.replace(claims, outlook=outlook)

@@ -10,7 +10,7 @@ from lab.errors import PlanError
 from lab.plan.synonyms import nearest
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import NOWHERE, plan_to_show
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def refuse_unknown_events(known: Sequence[str], only: Collection[str], accepted: Collection[str]) -> None:
@@ -52,7 +52,7 @@ def _role_kill_events(configuration: Configuration, asked: Sequence[str]) -> Ite
     that an event which may exist is not refused.
     """
     plan = plan_to_show(configuration.tables, NOWHERE)
-    if product_of(plan).knows_nodes(plan):
+    if driver_of(plan).knows_nodes(plan):
         topology = topology_of(plan)
         yield from (f"kill-{role}" for role in topology.further_roles)
     else:

@@ -18,7 +18,7 @@ from lab.apps.fault_steps.program_steps import FOR_PROGRAMS
 from lab.batch.suite import Execution
 from lab.stages.checking.checked_plan import NOWHERE, plan_to_show
 from lab.stages.checking.cpu_savings import cpu_savings
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -89,9 +89,9 @@ def _as_tested(configurations: Sequence[Configuration], request: Request) -> Ite
     for given in configurations:
         configuration = with_lab_conditions(given, has_downtime_limit=request.gate.downtime_s is not None)
         plan = plan_to_show(configuration.tables, NOWHERE)
-        product = product_of(plan)
-        if product.has_costly_start and product.knows_nodes(plan):
-            savings = cpu_savings(plan, product.resolved_settings(plan), is_upgraded=bool(request.upgrade_to))
+        driver = driver_of(plan)
+        if driver.has_costly_start and driver.knows_nodes(plan):
+            savings = cpu_savings(plan, driver.resolved_settings(plan), is_upgraded=bool(request.upgrade_to))
             configuration = replace(configuration, assumed=(*configuration.assumed, *savings.assumed))
         yield configuration
 

@@ -28,7 +28,7 @@ from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.formats.containers import NOWHERE
 from lab.plan.settings.formats.text_files import Place
 from lab.plan.topology import topology_of
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 READ_SINGLY: Final = 100
 """Up to so many topics, each is judged with its own lines. Beyond that, one represents all with equal settings."""
@@ -70,7 +70,7 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
     findings = with_forecast_errors(findings, results.groups)
 
     system = Path(plan.cluster.system).name
-    version = "" if inventory.has_only_clients else product_of(plan).version(plan)
+    version = "" if inventory.has_only_clients else driver_of(plan).version(plan)
     lacks_nodes = any(subject.unbuilt.lacks_nodes for subject in subjects)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     defects = known_defects_of(exposed)
@@ -166,11 +166,11 @@ def _build_cluster_plan(configuration: Configuration) -> Plan:
     """Return a run plan that has the cluster and no faults; the audit derives the guarantees from it. Raises PlanError
     for a compose file whose brokers are known only after its containers have started."""
     plan, _ = plan_from_tables(configuration.tables)
-    product = product_of(plan)
-    if product.survey is not None:
+    driver = driver_of(plan)
+    if driver.survey is not None:
         raise PlanError(f"only a start tells the brokers of {configuration.name}; `lab assess` starts its containers")
     has_reader = advisor_of(plan).reader is not None
-    return product.with_needs(plan) if has_reader else product.with_roles(plan, Source(configuration.name))
+    return driver.with_needs(plan) if has_reader else driver.with_roles(plan, Source(configuration.name))
 
 
 def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:

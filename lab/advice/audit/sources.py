@@ -22,7 +22,7 @@ from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.formats.containers import NOWHERE
 from lab.plan.settings.formats.text_files import Place
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -129,7 +129,7 @@ def auditable_configuration(configuration: Configuration) -> Configuration:
     Raises PlanError if the brokers of the compose file are known only after a start.
     """
     plan, _ = plan_from_tables(configuration.tables)
-    if product_of(plan).survey is None:
+    if driver_of(plan).survey is None:
         return configuration
     settings = [f"{assignment.key}={assignment.text}" for assignment in assignments_in(configuration.tables)]
     return read_configuration(Path(plan.cluster.system), settings=settings, with_server=False)

@@ -15,7 +15,7 @@ from lab.advice.findings.finding import Basis, Counted, Finding, Severity
 from lab.advice.findings.rule import Match, Rule
 from lab.systems.interface.known_losses import KnownLoss, Promise, category_noun
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 BREAKS_PROMISE: Final = Severity.DOUBT
 """The severity of a defect that loses messages which the settings promise to keep."""
@@ -45,7 +45,7 @@ def known_defect(subject: Subject) -> Iterator[Match]:
     for name, exposure in open_defects(subject).items():
         loss = exposure.loss
         version = subject.configuration.deployment.version
-        problem = _defect_problem_text(exposure, product_of(subject.plan).version(subject.plan))
+        problem = _defect_problem_text(exposure, driver_of(subject.plan).version(subject.plan))
         settings = exposure.remedies[0].settings if exposure.remedies else dict(loss.procedure_lines)
         match = match_at_setting(subject, problem, remedy=settings)
         placed = match_at_places(problem, [version.place]) if version else replace(match, place="the version")
@@ -99,14 +99,14 @@ def unsafe_operation(subject: Subject) -> Iterator[Match]:
 def deprecated_mode(subject: Subject) -> Iterator[Match]:
     """Yield a match if the vendor has deprecated the cluster's mode. Its advice is the lab's choice of a mode, or
     else warns of the other modes' defects."""
-    product = product_of(subject.plan)
-    if (mode := product.mode(subject.plan)) is None or not product.is_deprecated(subject.plan):
+    driver = driver_of(subject.plan)
+    if (mode := driver.mode(subject.plan)) is None or not driver.is_deprecated(subject.plan):
         return
     change = deprecated_mode.change
     if choice := advisor_of(subject.plan).mode_choice:
         change += f". {choice.brief_answer.rstrip('.')}"
     else:
-        for other in (other for other in product.modes() if not other.is_deprecated):
+        for other in (other for other in driver.modes() if not other.is_deprecated):
             change = with_caveat(change, subject.plan, Remedy(topology={MODE: other.name}))
     yield replace(match_at_setting(subject, f"the vendor has deprecated the mode {mode.name}"), change=change)
 
@@ -165,7 +165,7 @@ def follows_procedure(subject: Subject, loss: KnownLoss) -> bool:
 def _was_seen_only_later(subject: Subject, name: str) -> bool:
     """Return whether the defect ``name`` is known only from later series of releases than the cluster's, such as 2.4
     for a cluster of 2.3."""
-    version = product_of(subject.plan).version(subject.plan)
+    version = driver_of(subject.plan).version(subject.plan)
     series = version_numbers(version)[:2]
     losses = [exposure.loss for exposure in all_exposures_of(subject, {})]
     known_versions: list[str] = []

@@ -22,7 +22,7 @@ from lab.stages.checking.options import RunOptions, apply_options, default_table
 from lab.systems.interface.modes import mode_named
 from lab.systems.interface.plan_settings import origins_in
 from lab.systems.interface.secret_settings import secret_keys
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 _PER_EVENT_KEYS: Final = ("name", "text", "seed", "time_limit", "fault", "nemesis", "versions", "save_cpu")
 """The keys of a plan that an assessment sets for each event."""
@@ -135,7 +135,7 @@ def _refuse_deployment_keys(tables: Mapping[str, Any], options: RunOptions) -> N
 def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> list[str]:
     """Return a sentence that tells the user where the number of nodes comes from, as a list. The list is empty if the
     plan's [cluster] section, ``cluster_table``, states the number."""
-    if product_named(plan.cluster.system).survey is not None:
+    if driver_named(plan.cluster.system).survey is not None:
         return ["The services run as the file says. A first start tells the system, its version and its nodes."]
     if "replicas" in cluster_table or "sizes" in cluster_table:
         return []
@@ -145,7 +145,7 @@ def _assumed_nodes_sentences(plan: Plan, cluster_table: Mapping[str, Any]) -> li
 def _resolve_settings(plan: Plan, origins: Origins) -> Resolved:
     """Return the effective value of each setting of a plan. For a compose file the result is empty, since its settings
     are known only after its containers have started."""
-    product = product_named(plan.cluster.system)
+    product = driver_named(plan.cluster.system)
     return Resolved(Declarations()) if product.survey is not None else product.resolved_settings(plan, origins)
 
 
@@ -155,7 +155,7 @@ def _fill_in_version(tables: dict[str, Any]) -> list[str]:
     cluster = tables.get("cluster")
     if not isinstance(cluster, dict) or cluster.get("version"):
         return []
-    product = product_named(str(cluster.get("system")))
+    product = driver_named(str(cluster.get("system")))
     if (download := product.download()) is None:
         return []
     mode = mode_named(product.modes(), str(cluster.get("mode", "")))

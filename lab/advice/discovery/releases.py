@@ -14,7 +14,7 @@ from lab.advice.discovery.versions import former_major_release, nearest_releases
 from lab.errors import PlanError
 from lab.stages.checking.checked_plan import plan_of_tables
 from lab.systems.fetching import obtain_server
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 
 class _ReleaseBehaviour(NamedTuple):
@@ -70,7 +70,7 @@ def _release_behaviour(configuration: Configuration) -> _ReleaseBehaviour:
     """Return what must be equal for one release to run in place of another: the guarantees, the values of the settings
     that affect message loss, and which known defects apply. All are for this configuration with its release."""
     plan = plan_of_tables(configuration.tables, mistake_source(configuration))
-    product = product_named(plan.cluster.system)
+    product = driver_named(plan.cluster.system)
     claims = advisor_of(plan).stated_claims(plan, product.resolved_settings(plan))
     return _ReleaseBehaviour(
         claims=msgspec.structs.replace(claims, return_procedure=None),  # how the lab tests a return is no promise

@@ -43,7 +43,7 @@ from lab.plan.settings.deployment import Deployment, NodeSet
 from lab.plan.settings.formats.text_files import Place, TextFile, places_text
 from lab.stages.checking.options import RunOptions, parse_properties, version_named
 from lab.systems.interface.modes import mode_refusal
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 COMPOSE_NAMES: Final = ("compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml")
 UNSCALED_MAX: Final = 7
@@ -206,12 +206,12 @@ class UsersCluster:
             default_version=default_release(system),
             topic=topic or "",
             overruled=parse_properties(options.settings),
-            declared=product_named(system).declared_settings(),
+            declared=driver_named(system).declared_settings(),
             deployment=self._deployment(),
             builds=self.builds,
             replicas=options.replicas,
             scaled_to=scaled_to,
-            modes=product_named(system).modes(),
+            modes=driver_named(system).modes(),
             wanted_mode=options.mode or "",
             guesses=self.guesses,
         )
@@ -241,7 +241,7 @@ class UsersCluster:
         mode."""
         system = self.found.system
         if options.mode:
-            if reason := mode_refusal(product_named(system).modes(), options.mode, "", system):
+            if reason := mode_refusal(driver_named(system).modes(), options.mode, "", system):
                 raise PlanError(printable(reason))
             reading.enter_mode(options.mode)
         if version := reading.deployment.version:

@@ -13,7 +13,7 @@ from lab.plan.settings.deployment import Fact
 from lab.plan.settings.formats.text_files import Place, TextFile
 from lab.systems.downloads.downloading import VERSION, cache_root
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 _CHART: Final = re.compile(r"chart|helm")
 """A chart is named like a release, and has a version of its own."""
@@ -21,7 +21,7 @@ _CHART: Final = re.compile(r"chart|helm")
 
 def default_release(system: str) -> str:
     """Return the version for a cluster whose files name none; empty for a system without releases."""
-    download = product_named(system).download()
+    download = driver_named(system).download()
     return download.default_version if download else ""
 
 

@@ -11,7 +11,7 @@ from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.deployment import BROKER
 from lab.plan.synonyms import nearest
 from lab.plan.topology import topology_of
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 ZONES_MAX: Final = 64
 _ITEM: Final = re.compile(r"(?:(?P<role>[\w-]{1,40})=)?(?P<zone>[\w.:/-]{1,63})")
@@ -54,7 +54,7 @@ def _parse_zone_list(text: str) -> dict[str, Sequence[str]]:
 def _refuse_missing_nodes(configuration: Configuration, zones: Mapping[str, Sequence[str]]) -> None:
     """Raise PlanError if --zones names a role that the cluster lacks, or places more nodes of a role than it has."""
     plan, _ = plan_from_tables(configuration.tables)
-    if product_of(plan).survey is not None:  # only a start tells its nodes
+    if driver_of(plan).survey is not None:  # only a start tells its nodes
         return
     topology = topology_of(plan)
     counts = {**topology.role_counts, BROKER: len(topology.brokers)}

@@ -7,20 +7,20 @@ from checkers.text.formatting import listed
 from lab.plan.plan import Plan
 from lab.systems.interface.known_losses import KnownLoss, Promise, category_noun
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_named, product_of
+from lab.systems.registry import driver_named, driver_of
 
 
 def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
     """Return the defects that the cluster of a plan lacks, and that it may have in the version and mode of `move`."""
     if not move.version and MODE not in move.topology:
         return ()
-    product = product_of(plan)
-    version = product.version(plan)
-    present_mode = product.mode(plan)
+    driver = driver_of(plan)
+    version = driver.version(plan)
+    present_mode = driver.mode(plan)
     mode = present_mode.name if present_mode else ""
     next_version = move.version or version
     next_mode = move.topology.get(MODE, mode)
-    losses = product_named(product.server_system(plan)).known_losses()
+    losses = driver_named(driver.server_system(plan)).known_losses()
     absent = (loss for loss in losses if not loss.affects.is_by_design and not _affects(loss, version, mode))
     return tuple(loss for loss in absent if _affects(loss, next_version, next_mode))
 
@@ -32,10 +32,10 @@ def advised_release(plan: Plan) -> str:
     It has the fewest defects, of which those that only concern fsync count last. Among equals it adds the fewest, and
     is the nearest upgrade or else downgrade.
     """
-    product = product_of(plan)
-    version = product.version(plan)
-    mode = product.mode(plan)
-    losses = product_named(product.server_system(plan)).known_losses()
+    driver = driver_of(plan)
+    version = driver.version(plan)
+    mode = driver.mode(plan)
+    losses = driver_named(driver.server_system(plan)).known_losses()
     present = [one for one in losses if one.is_defect and _affects(one, version, mode.name if mode else "")]
     named = sorted({remedy.version for loss in present for remedy in loss.remedies} - {""}, key=version_numbers)
     older = [release for release in named if version_numbers(release) < version_numbers(version)]

@@ -11,7 +11,7 @@ from lab.advice.events.added_defects import added_defects
 from lab.advice.events.claimed_advice import Claiming
 from lab.plan.plan import Plan
 from lab.systems.interface.known_losses import KnownLoss
-from lab.systems.registry import product_named, product_of
+from lab.systems.registry import driver_named, driver_of
 
 
 class Configured(Claiming, Protocol):
@@ -81,12 +81,12 @@ def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: s
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
     """
     plan = users.plan
-    product = product_of(users.plan)
-    versions = [product.version(plan), *filter(None, [upgrade_to])]
+    driver = driver_of(users.plan)
+    versions = [driver.version(plan), *filter(None, [upgrade_to])]
     mode = _mode_of(users)
     return tuple(
         _exposure(loss, users, advice, versions, mode)
-        for loss in product_named(product.server_system(plan)).known_losses()
+        for loss in driver_named(driver.server_system(plan)).known_losses()
         if loss.fits_mode(mode) and any(version in loss.affects for version in versions)
         if users.claims.replicas >= loss.least_replicas and not loss.library
     )
@@ -120,7 +120,7 @@ def defects_after_advice(before: Configured, after: Configured, upgrade_to: str 
 
 
 def _mode_of(users: Configured) -> str:
-    mode = product_of(users.plan).mode(users.plan)
+    mode = driver_of(users.plan).mode(users.plan)
     return "" if mode is None else mode.name
 
 

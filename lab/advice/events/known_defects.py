@@ -7,7 +7,7 @@ from typing import Any, Final
 from lab.advice.events.exposures import Configured, Exposure, all_exposures_of
 from lab.plan.plan import Plan
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_named, product_of
+from lab.systems.registry import driver_named, driver_of
 
 _LINE_CHARS: Final = 80
 
@@ -44,11 +44,11 @@ def defects_sentence(defects: Sequence[Exposure], *, names_all: bool = False, mu
 def older_defects_sentence(plan: Plan, version: str) -> str:
     """Return a sentence with the defects that the mode of a plan has only in releases before `version`, the newest
     first; nothing without any. A cluster whose release is only assumed may have them."""
-    product = product_of(plan)
-    mode = product.mode(plan)
+    driver = driver_of(plan)
+    mode = driver.mode(plan)
     older = [
         loss
-        for loss in product_named(product.server_system(plan)).known_losses()
+        for loss in driver_named(driver.server_system(plan)).known_losses()
         if loss.is_defect and not loss.library and not loss.same_as and loss.fits_mode(mode.name if mode else "")
         if version not in loss.affects and version_numbers(loss.affects.first) < version_numbers(version)
     ]

@@ -34,7 +34,7 @@ from lab.plan.settings.resolved import Resolved
 from lab.plan.settings.sentences import EMPTY, shown_text
 from lab.stages.checking.remedied import lacking_changes, with_changes
 from lab.systems.interface.modes import mode_named
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 _VARIABLE: Final = re.compile(r"[A-Z][A-Z0-9]*_[A-Z0-9_]+")
 
@@ -65,7 +65,7 @@ class Subject:
     def values(self) -> Resolved:
         """The values in force."""
         origins = {one.slot: one.origin for one in self.assignments if one.slot is not None}
-        return product_of(self.shape).resolved_settings(self.plan, origins)
+        return driver_of(self.shape).resolved_settings(self.plan, origins)
 
     @cached_property
     def claims(self) -> Claims:
@@ -109,7 +109,7 @@ class Subject:
         kept = [one for one in self.assignments if one.slot is None or value_at(after, one.slot) is not None]
         added = [one for one in assignments_in(after) if one.slot and one.text != value_at(before, one.slot)]
         cluster = plan_from_tables(after)[0].cluster
-        shape = product_of(self.shape).with_needs(msgspec.structs.replace(self.shape, cluster=cluster))
+        shape = driver_of(self.shape).with_needs(msgspec.structs.replace(self.shape, cluster=cluster))
         return replace(self, shape=shape, assignments=[*kept, *added])
 
     def given_value(self, setting: str) -> str | None:
@@ -228,7 +228,7 @@ class Subject:
     def needs_of_clients(self, remedy: Remedy) -> str:
         """Return what the application needs for a remedy's mode and settings, as clauses."""
         name = remedy.topology.get(MODE)
-        mode = mode_named(product_of(self.shape).modes(), name) if name else None
+        mode = mode_named(driver_of(self.shape).modes(), name) if name else None
         releases = (self.claims.needed_releases.get(setting) for setting in remedy.settings)
         return "; ".join(filter(None, (mode.needs_of_clients if mode else "", *releases)))
 
@@ -240,7 +240,7 @@ def subject_of(
     ``clients``, it has only these. Raises PlanError for the mistakes of that topic."""
     inventory = configuration.inventory
     if (topic is None and clients is None) or inventory.read_topic is None:
-        assignments = product_of(plan).resolved_settings(plan, configuration.value_origins).assignments
+        assignments = driver_of(plan).resolved_settings(plan, configuration.value_origins).assignments
         subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt, inventory.holders)
     else:
         read = inventory.read_topic(topic, clients)
@@ -256,7 +256,7 @@ def subject_of(
                 shape, load=msgspec.structs.replace(plan.load, client=read.library or Load().client)
             )
         subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt, read.holders)
-        subject = replace(subject, shape=product_of(plan).with_needs(subject.plan))  # the mode may follow its settings
+        subject = replace(subject, shape=driver_of(plan).with_needs(subject.plan))  # the mode may follow its settings
     named = inventory.tried if topic is None and clients is None else topic
     subject = replace(subject, topic=named.name) if named else subject
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]

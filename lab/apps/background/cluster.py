@@ -57,7 +57,7 @@ from lab.plan.plan import Plan
 from lab.show import Plain
 from lab.stages.checking.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.stages.results.trusted_code import code_of_plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nodes.terminal import visible
 lazy from checkers.results.verdict import Verdict
 lazy from lab.apps.background.default_faults import play_default_faults
@@ -175,7 +175,7 @@ class Cluster:
     def endpoints(self) -> str:
         """The addresses of the proxies, as gRPC clients take them. Raises PlanError if the cluster has no proxy."""
         if not self._process.location.endpoints:
-            raise PlanError(f"the cluster has no proxy: {product_of(self.plan).proxy_advice()}")
+            raise PlanError(f"the cluster has no proxy: {driver_of(self.plan).proxy_advice()}")
         return self._process.location.endpoints
 
     def spawn(
@@ -245,7 +245,7 @@ class Cluster:
         """
         if workload is not None:
             self._change_workload(str(workload))
-        if self._has_had_messages and product_of(self.plan).reuses_queue_offsets:
+        if self._has_had_messages and driver_of(self.plan).reuses_queue_offsets:
             self._replace_reused_nodes()
         return self._experiment.load(rate, idle=idle)
 

@@ -16,28 +16,28 @@ from lab.plan.shipped_plans import find_plan
 from lab.plan.system_names import OWN_NODES, stands_for_a_plan
 from lab.plan.toml_reader import read_source
 from lab.stages.checking.options import set_value
-from lab.systems.product import Product
-from lab.systems.registry import product_named
+from lab.systems.driver import Driver
+from lab.systems.registry import driver_named
 
 
 def mode_of(plan: str | Path | None, mode: str | None, settings: Mapping[str, Any], system: object) -> str | None:
     """Return the replication mode of a cluster: the ``mode`` argument, or None if the plan is to decide. Without both
-    it is the product's default for these settings."""
+    it is the driver's default for these settings."""
     if mode is not None or plan is not None:
         return mode
-    return product_named(str(system or OWN_NODES)).background_mode(settings)
+    return driver_named(str(system or OWN_NODES)).background_mode(settings)
 
 
 def with_proxy(tables: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a plan's tables with the product's proxies for the user's gRPC clients, unless they name a number."""
+    """Return a plan's tables with the driver's proxies for the user's gRPC clients, unless they name a number."""
     shape = tables.get("cluster", {})
-    if not isinstance(shape, dict) or tables.get("simulated") or not (count := _product(tables).default_proxies()):
+    if not isinstance(shape, dict) or tables.get("simulated") or not (count := _driver(tables).default_proxies()):
         return dict(tables)
     return {**tables, "cluster": {"proxies": count, **shape}}
 
 
-def _product(tables: Mapping[str, Any]) -> Product:
-    return product_named(str(tables.get("cluster", {}).get("system", OWN_NODES)))
+def _driver(tables: Mapping[str, Any]) -> Driver:
+    return driver_named(str(tables.get("cluster", {}).get("system", OWN_NODES)))
 
 
 def tables_with_workload(plan: Plan, workload: str) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from lab.errors import PlanError, SetupError
 from lab.plan.mistakes import Source
 from lab.plan.plan import DLEDGER
 from lab.stages.checking.checked_plan import check_tables
-from lab.systems.rocketmq.product import MASTER_SLAVE_KEYS
+from lab.systems.rocketmq.driver import MASTER_SLAVE_KEYS
 
 IDLE_MAX: Final = 2
 """Idle clusters that are kept running; each takes some hundred megabytes."""

@@ -22,7 +22,7 @@ from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import tables_to_check, without_consumers
 from lab.show import Silent
 from lab.stages.checking.checked_plan import NOWHERE, CheckedPlan, check_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def play_default_faults(
@@ -82,7 +82,7 @@ def may_programs_remove(plan: Plan) -> bool:
 
     Only the claims for a load with consumers say so, unless the system leaves it to the programs.
     """
-    if product_of(plan).declared_settings().programs_may_remove:
+    if driver_of(plan).declared_settings().programs_may_remove:
         return True
     tables = tables_to_check(plan)
     try:
@@ -91,12 +91,12 @@ def may_programs_remove(plan: Plan) -> bool:
         ).plan
     except PlanError:  # the lab has no consumers for this system
         consuming = plan
-    return product_of(consuming).claims(consuming).consuming_removes
+    return driver_of(consuming).claims(consuming).consuming_removes
 
 
 def _target_of(checked: CheckedPlan, *, has_consumers: bool) -> Target:
     plan = checked.plan
-    claims = product_of(plan).claims(without_consumers(plan))
+    claims = driver_of(plan).claims(without_consumers(plan))
     return Target(
         claims,
         checked.topology,

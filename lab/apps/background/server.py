@@ -29,7 +29,7 @@ from lab.recording.rundir import RunDir
 from lab.stages.checking.checked_plan import check_tables
 from lab.stages.tested_cluster.local_infrastructure import PRELOAD
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import CatalogueError
 from nemesis.world import InjectorError
 from nodes.pidfd import open_pidfd
@@ -50,7 +50,7 @@ def serve_folder(
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
     checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
-    if not product_of(checked.plan).can_shift_clocks(checked.plan):
+    if not driver_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
     server = Server(TestCluster(checked, folder, may=may), folder, owner, typed=typed)
     server.prepare_workers()

@@ -21,17 +21,17 @@ from lab.plan.planfile import write_plan
 from lab.recording.rundir import UP, RunDir, readable
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.checking.simulation import refuse_simulated
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 START_S: Final = 300.0  # beyond the plan's `ready_within`, after which the process itself reports the reason
 _started: Final[list[subprocess.Popen[bytes]]] = []
 
 
 def with_spare_hosts(plan: Plan) -> Plan:
-    """Return the plan with the settings and spare hosts that its product gives a background cluster. Raises PlanError
+    """Return the plan with the settings and spare hosts that its driver gives a background cluster. Raises PlanError
     for a simulated plan."""
     refuse_simulated(plan)
-    return product_of(plan).for_programs(plan)
+    return driver_of(plan).for_programs(plan)
 
 
 @contextlib.contextmanager

@@ -51,7 +51,7 @@ from lab.stages.checking.checked_plan import CheckedPlan, check_tables
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.results.trusted_code import code_of_plan
 from lab.systems.interface.programs import ProgramGuide
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.clients.disconnect import NO_PORTS
 from nemesis.effects import Effect
 from nodes.terminal import visible
@@ -71,7 +71,7 @@ def with_topic(plan: Plan, topic: str) -> Plan:
 
 def with_probe_topic(plan: Plan) -> Plan:
     """Return the plan for programs that create their topic. The lab's own must not take their messages."""
-    routing = product_of(plan).routing_settings
+    routing = driver_of(plan).routing_settings
     of_topic = {key: value for key, value in plan.topic.items() if key not in routing}
     of_options = {key: value for key, value in plan.broker.items() if key.removeprefix("topic.") not in routing}
     return replace(with_topic(plan, PROBE_TOPIC), topic=of_topic, broker=of_options)

@@ -11,7 +11,7 @@ from lab.apps.programs.database import BEGIN_EMPTY
 from lab.apps.programs.program import Program
 from lab.errors import ProgramError
 from lab.plan.plan import Plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 START_S: Final = 60.0
 POLL_S: Final = 0.02
@@ -116,7 +116,7 @@ def chooses_topic_settings(plan: Plan) -> bool:
     keys = [*(f"topic.{key}" for key in plan.topic), *(key for key in plan.broker if key.startswith("topic."))]
     if not keys:
         return False
-    values = product_of(plan).resolved_settings(plan)
+    values = driver_of(plan).resolved_settings(plan)
     return any((default := values.default(key)) is None or not values.has(key, default.text) for key in keys)
 
 

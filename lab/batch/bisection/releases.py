@@ -16,7 +16,7 @@ from lab.systems.downloads.downloading import VERSION
 from lab.systems.fetching import published_releases
 from lab.systems.interface.changes import changes_of
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def plan_to_bisect(folder: RunDir) -> Plan:
@@ -24,13 +24,13 @@ def plan_to_bisect(folder: RunDir) -> Plan:
     other releases cannot take their place."""
     refuse_unplanned(folder)
     plan = stored_plan(folder)
-    if (download := product_of(plan).download()) is None:
-        title = product_of(plan).title(plan)
+    if (download := driver_of(plan).download()) is None:
+        title = driver_of(plan).title(plan)
         raise PlanError(f"the run has tested {title}; only a system that `lab fetch` brings has releases to try")
     if any(change.version for _, change in changes_of(plan)):
         raise PlanError("the run changes the version of its servers, so no single release is to blame for its failure")
     version = plan.cluster.version or download.default_version
-    release = product_of(plan).version(plan) or version  # a folder does not tell it
+    release = driver_of(plan).version(plan) or version  # a folder does not tell it
     if plan.nemesis.adaptive:
         plan = repeatable_plan(folder, plan)
     return replace(with_release(plan, version), versions={plan.cluster.system: release})
@@ -46,7 +46,7 @@ def releases_to_try(plan: Plan, good: str, named: Sequence[str] = ()) -> list[st
 
     Those in between are the `named` ones, or else the registry's. Raises PlanError and SetupError.
     """
-    failed = product_of(plan).version(plan)
+    failed = driver_of(plan).version(plan)
     good = _as_in_plans(good, failed)
     first = version_numbers(good)
     last = version_numbers(failed)

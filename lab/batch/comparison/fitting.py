@@ -16,7 +16,7 @@ from lab.plan.planfile import with_located_system
 from lab.plan.promotions import without_promotions
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.declared import ByVersion
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 @dataclass(frozen=True)
@@ -32,8 +32,8 @@ class Draft:
     def plan(self) -> Plan:
         """The plan with defaults in place of wrong values. Raises PlanError."""
         plan = plan_from_tables(self.tables)[0]
-        product = product_of(plan)
-        return with_located_system(product.with_roles(product.with_needs(plan), self.source), self.source)
+        driver = driver_of(plan)
+        return with_located_system(driver.with_roles(driver.with_needs(plan), self.source), self.source)
 
     @property
     def servers(self) -> tuple[str, str, str]:
@@ -48,14 +48,14 @@ class Draft:
     @cached_property
     def lacking_keys(self) -> set[str]:
         """Those that have no effect in its mode, or that its servers refuse and have no default for."""
-        product = product_of(self.plan)
+        driver = driver_of(self.plan)
         given = assignments_in(self.tables)
         try:
-            values = product.resolved_settings(self.plan)
+            values = driver.resolved_settings(self.plan)
         except LabError:  # the checks of the cell report it
             return set()
         try:
-            reviews = (product.settings_review(self.plan), product.installed_review(self.plan))
+            reviews = (driver.settings_review(self.plan), driver.installed_review(self.plan))
             places = {mistake.at for review in reviews for mistake in review.mistakes}
             refused = {one.key for one in given if one.slot in places}
         except LabError:  # without the release on this machine, only the declarations tell
@@ -66,7 +66,7 @@ class Draft:
     def elects(self) -> bool:
         """Whether its cluster replaces a leader without an operator."""
         try:
-            return product_of(self.plan).claims(self.plan).fails_over
+            return driver_of(self.plan).claims(self.plan).fails_over
         except LabError, ValueError:  # a wrong setting, which the checks of the cell report
             return False
 
@@ -92,7 +92,7 @@ def fitted(drafts: Sequence[Draft]) -> tuple[list[Draft], list[str]]:
 
 def _missing_mode(draft: Draft) -> str:
     """Return why the cell's servers lack its value of a varied mode; nothing if they have it."""
-    return product_of(draft.plan).missing_mode(draft.plan) if draft.combination.varies("mode") else ""
+    return driver_of(draft.plan).missing_mode(draft.plan) if draft.combination.varies("mode") else ""
 
 
 def _known_keys(draft: Draft, drafts: Sequence[Draft]) -> set[str]:
@@ -103,7 +103,7 @@ def _known_keys(draft: Draft, drafts: Sequence[Draft]) -> set[str]:
     for other in drafts:
         (own if other.servers == draft.servers else known).update(other.keys - other.lacking_keys)
     if VARY in draft.source.tables:
-        declared = product_of(draft.plan).declared_settings()
+        declared = driver_of(draft.plan).declared_settings()
         known |= {given.key for given in assignments_in(draft.source.tables) if given.key in declared}
     return known - own
 

@@ -16,7 +16,7 @@ from lab.plan.schedules.tolerated_faults import Envelope
 from lab.plan.synonyms import nearest
 from lab.systems.interface.known_losses import Avoidance, KnownLoss
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import known_losses_of, product_of
+from lab.systems.registry import driver_of, known_losses_of
 
 ALL_KNOWN: Final = "known"
 """The value of --accept that stands for all known defects of the release."""
@@ -30,7 +30,7 @@ def accepted_defects(names: Collection[str], plan: Plan) -> list[KnownLoss]:
 
     Raises PlanError if a value names no known defect of the plan's system.
     """
-    defects = {defect.id: defect for defect in known_losses_of(product_of(plan).server_system(plan))}
+    defects = {defect.id: defect for defect in known_losses_of(driver_of(plan).server_system(plan))}
     ids = set(names) - {ALL_KNOWN}
     if unknown := sorted(ids - defects.keys()):
         hint = nearest(unknown[0], [*defects, ALL_KNOWN]) if defects else ""
@@ -43,10 +43,10 @@ def accepted_defects(names: Collection[str], plan: Plan) -> list[KnownLoss]:
 def _is_of_release(defect: KnownLoss, plan: Plan) -> bool:
     """Return whether the plan's release has a defect. One that a build brings back must stay a finding, so a build
     counts as its release, and one without a version as newer than all fixes."""
-    product = product_of(plan)
-    version = product.version(plan)
+    driver = driver_of(plan)
+    version = driver.version(plan)
     is_affected = version in defect.affects if version_numbers(version) else not defect.affects.last
-    mode = product.mode(plan)
+    mode = driver.mode(plan)
     return is_affected and defect.fits_mode(mode.name if mode else "")
 
 

@@ -28,7 +28,7 @@ from lab.plan.workload_needs import NEED_BY_KEY, unavailable_load_keys
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.stages.checking.remedied import with_changes
 from lab.stages.checking.slow_consumers import backlog_load
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import kind_of
 from nemesis.injectors.operator_injectors import DEPLOY
 from nemesis.targets import CONSUMER
@@ -122,7 +122,7 @@ class _Draft:
     @property
     def claims(self) -> Claims:
         """The guarantees that the system under test gives with this plan's settings."""
-        return product_of(self.checked.plan).claims(self.checked.plan)
+        return driver_of(self.checked.plan).claims(self.checked.plan)
 
     def user_has_set_none_of(self, settings: Mapping[str, str]) -> bool:
         """Return whether the user has set none of these settings."""
@@ -194,7 +194,7 @@ class LoadMaker:
         plan = plain.plan
         loads = []
         left_out = {}
-        unique_names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
+        unique_names = dict.fromkeys((*WORKLOADS, *driver_of(plan).own_workloads(plan)))
         unique_names.pop(plan.load.workload, None)
         for name in unique_names:
             try:
@@ -209,7 +209,7 @@ class LoadMaker:
         plan = draft.plan
         tolerated_faults = self._envelope_of(plan)
         # How the system shows that its stores have grown old, for runs that fill them before the faults.
-        signs_of_aged_store = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
+        signs_of_aged_store = driver_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
         return SearchLoad(
             base=replace(plan, versions={}),  # each run records its own software versions
             envelope=tolerated_faults,
@@ -370,7 +370,7 @@ def _assignments_text(settings: Mapping[str, str]) -> str:
 
 def _free_feature_keys(draft: _Draft) -> frozenset[str]:
     """Return the keys of [load] for batches and the like that can work in this load, and that the user has not set."""
-    unavailable = unavailable_load_keys(draft.plan, product_of(draft.plan).unmet_needs(draft.plan))
+    unavailable = unavailable_load_keys(draft.plan, driver_of(draft.plan).unmet_needs(draft.plan))
     return frozenset(NEED_BY_KEY).difference(unavailable, draft.tables.get("load", {}))
 
 
@@ -402,7 +402,7 @@ def _slow_consumer_options(draft: _Draft) -> Mapping[str, Any]:
     The backlog must stay within the queue's retention limits, which are part of the system's guarantees.
     """
     plan = draft.plan
-    system_guarantees = product_of(plan).claims_without_server(plan, draft.checked.settings)
+    system_guarantees = driver_of(plan).claims_without_server(plan, draft.checked.settings)
     rate = draft.tables["load"].get("rate", RATE)  # the user's, or else the default of a search
     return backlog_load(system_guarantees, plan.load.consumers, rate, plan.load.message_bytes)
 
@@ -411,7 +411,7 @@ def _refuse_unavailable_workload(draft: _Draft, name: str) -> None:
     """Raise PlanError if the user has fixed the workload, or the client lacks a feature that this one needs."""
     if "workload" in draft.tables.get("load", {}):
         raise PlanError("another workload was asked for")
-    unmet = product_of(draft.plan).unmet_needs(draft.plan)
+    unmet = driver_of(draft.plan).unmet_needs(draft.plan)
     if name in WORKLOADS and any(need in unmet for need in WORKLOADS[name].needs):
         raise PlanError("this client cannot run that")
 
@@ -448,9 +448,9 @@ def _why_not_promised(draft: _Draft) -> str:
 
 def _disclaimer_of_custom_workload(plan: Plan) -> str:
     """Return a custom workload's own warning that the plan's settings do not guarantee what it checks; "" if none."""
-    product = product_of(plan)
-    workload = product.workload(plan)
-    adapter = product.system_file(plan)
+    driver = driver_of(plan)
+    workload = driver.workload(plan)
+    adapter = driver.system_file(plan)
     if workload is None or adapter is None:  # a built-in workload has no disclaimer
         return ""
     return workload.traits(adapter.workload_settings(plan)).disclaimer

@@ -24,7 +24,7 @@ from lab.show import progress_display
 from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.results.run_folders import require_run
 from lab.systems.fetching import fetch_missing, fetching
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 FOLDER: Final = "releases"
 """Subfolder of the failed run for the runs of the search, so that `lab runs` does not list them."""
@@ -51,11 +51,11 @@ def run_bisection(
     run = _stored_run(folder)
     failure = failure_of(run)
     plan = plan_to_bisect(run)
-    product = product_of(plan)
+    driver = driver_of(plan)
     out = out or _default_out(run)
     ask_for_consent(plan, yes=yes)
     # Another --good or --confidence keeps the runs. A rebuilt server of the user does not.
-    batch = {"plan": digest_with_files(plan), "failure": failure, "builds": product.build_checksums(plan)}
+    batch = {"plan": digest_with_files(plan), "failure": failure, "builds": driver.build_checksums(plan)}
     with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         for sentence in render_foreign_programs(plan):
             show.line(sentence)
@@ -71,7 +71,7 @@ def run_bisection(
     if conclusion.answer is Answer.NOT_REPRODUCED and newest.cannot_run:
         raise SetupError(f"the run cannot be repeated on {newest.release}: {newest.skipped}")
     result = BisectionResult(
-        product.title(plan),
+        driver.title(plan),
         failure,
         conclusion,
         tallies,

@@ -29,7 +29,7 @@ from lab.plan.settings.assignments import slots_in
 from lab.plan.shipped_plans import find_plan
 from lab.plan.toml_reader import read_source
 from lab.stages.checking.options import RunOptions, option_origins
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def _further_cells(path: Path) -> list[FurtherCell]:
@@ -120,7 +120,7 @@ def _is_setting(path: Path | None, options: RunOptions, key: str) -> bool:
     """Return whether the plan's system has a setting with this key."""
     try:
         plan = _draft(path, Combination({}, options)).plan
-        values = product_of(plan).resolved_settings(plan)
+        values = driver_of(plan).resolved_settings(plan)
     except LabError:  # the checks of the cells report it
         return False
     return key in values.declared or values.value(key) is not None

@@ -51,7 +51,7 @@ from lab.stages.results.last_screen import COLUMNS
 from lab.stages.results.outcome import Outcome
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.stages.run_size import JUDGING_BYTES, MB, run_size
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +191,7 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
     return _CheckedCell(
         combination,
         plans,
-        plan_digest(checked.plan) + (product_of(checked.plan).programs_digest(checked.plan) if runs_here else ""),
+        plan_digest(checked.plan) + (driver_of(checked.plan).programs_digest(checked.plan) if runs_here else ""),
         (*draft.notes, *checked.remarks),
         notices,
         _settings(checked),
@@ -209,7 +209,7 @@ def _ignored_keys(combination: Combination, checked: CheckedPlan) -> list[str]:
 
 def _guarantee(checked: CheckedPlan) -> Guarantee:
     groups = {frozenset((*group.nodes, *group.spares)) for group in checked.topology.groups}
-    return Guarantee(product_of(checked.plan).claims(checked.plan), tuple(groups))
+    return Guarantee(driver_of(checked.plan).claims(checked.plan), tuple(groups))
 
 
 def _demand(checked: CheckedPlan) -> Demand:

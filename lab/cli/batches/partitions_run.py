@@ -62,7 +62,7 @@ from lab.stages.results.expectation import worst_verdict_code
 from lab.stages.results.last_screen import COLUMNS
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.systems.interface.plan_settings import origins_in
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 lazy from lab.advice.assessment.cluster_variant import BY_HAND
 lazy from lab.advice.discovery.misread_lines import misread_report
 lazy from lab.cli.batches.audit_doubt import audit_doubt
@@ -164,7 +164,7 @@ def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: boo
         column.notes += [f"{label}: {note}" if label else note for note in (*draft.notes, *about_equal_cuts)]
         if draft.source.tables.keys() & {"fault", "nemesis"}:
             column.notes.append("The cuts replace the plan's own faults.")
-        programs = product_of(cluster).programs_digest(cluster) if runs_here else ""
+        programs = driver_of(cluster).programs_digest(cluster) if runs_here else ""
         for cut in cuts:
             plan = _plan_with(cut, tables_with_cut(tables, cut, cluster, claims), draft.source)
             refuse_unreachable_gates(plan)
@@ -176,7 +176,7 @@ def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: boo
 def _subject(plan: Plan) -> str:
     """Return what the title says about a cluster: its system, its mode, and the planted flaws."""
     cluster = plan.cluster
-    mode = [f"mode {cluster.mode}"] if cluster.mode and product_of(plan).modes() else []
+    mode = [f"mode {cluster.mode}"] if cluster.mode and driver_of(plan).modes() else []
     flaws = [f"flaw {flaw}" for flaw in plan.flaws]
     return ", ".join([release_text(cluster.system, cluster.version or ""), *mode, *flaws])
 
@@ -195,7 +195,7 @@ def _plan_with(cut: NamedCut, tables: Mapping[str, Any], source: Source) -> Plan
 def _with_failover(tables: Mapping[str, Any], source: Source, cluster: Plan, cut: NamedCut, group: str) -> Plan:
     """Return the plan of the event lag-then-lose-leader for a group, with a cut as the cause of the lag. The leader may
     need the cut's whole length until it acknowledges alone. Raises PlanError."""
-    claims = product_of(cluster).claims(without_consumers(cluster))
+    claims = driver_of(cluster).claims(without_consumers(cluster))
     target = Target(claims, topology_of(cluster), cluster.load.route_poll.s, group=group)
     steps = with_operator(loss_during(target, cut.fault, cut_limit_s(cut, cluster, claims)), target)
     by_hand = {"cluster": {**BY_HAND, **tables.get("cluster", {})}} if target.needs_operator else {}
@@ -212,9 +212,9 @@ def _checked_cluster(
         checked = check_tables(tables, source, may_start=runs_here)
     except SetupError as error:
         plan = plan_to_show(tables, source)
-        if runs_here or product_of(plan).survey is not None:  # only a start of its nodes tells its roles
+        if runs_here or driver_of(plan).survey is not None:  # only a start of its nodes tells its roles
             raise
-        settings = product_of(plan).resolved_settings(plan, origins_in(source, tables))
+        settings = driver_of(plan).resolved_settings(plan, origins_in(source, tables))
         return plan, settings, Demand(), f"not checked in full on this machine: {error}".splitlines()
     if runs_here:
         refuse_lacking(checked.plan)
@@ -224,13 +224,13 @@ def _checked_cluster(
 def _claims(cluster: Plan, *, needs_timers: bool) -> tuple[Claims, bool]:
     """Return the claims of a cluster, and whether they have its timers, for which its servers must be on this machine.
     Raises SetupError."""
-    product = product_of(cluster)
+    driver = driver_of(cluster)
     try:
-        return product.claims(cluster), True
+        return driver.claims(cluster), True
     except SetupError:
         if needs_timers:
             raise
-        return product.claims_without_server(cluster, product.resolved_settings(cluster)), False
+        return driver.claims_without_server(cluster, driver.resolved_settings(cluster)), False
 
 
 def _preview(announcement: Sequence[str], columns: Sequence[_Column], *, as_json: bool) -> str:

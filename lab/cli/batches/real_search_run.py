@@ -50,7 +50,7 @@ from lab.stages.foreign_programs import render_before_batch
 from lab.stages.results.index_page import write_index
 from lab.systems import envelope_of
 from lab.systems.downloads.downloading import OWN_VERSION
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 RUNS: Final = "runs"
 """Subfolder of a search for the runs that it keeps."""
@@ -122,7 +122,7 @@ def run_real_search(
     asks_for += f" {sorted(base.written.paths)}"  # the search chooses the other keys
     asked = short_digest(f"{plan_digest(base)} {as_written}{asks_for}")
     parent = out / SEARCH / f"{base.name}-{asked}"
-    versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
+    versions = {**checked.versions, "programs": driver_of(checked).programs_digest(checked)}
     with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results, ExitStack() as stack:
         name = results.results[0].search if results.results else datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         folder = parent / name
@@ -262,14 +262,14 @@ def _as_searched(plan: Plan) -> Plan:
 
 def _with_release(plan: Plan) -> Plan:
     """Return the plan with the default release if it names none, since a finding must name its release."""
-    download = product_of(plan).download()
+    download = driver_of(plan).download()
     if plan.cluster.version or download is None:
         return plan
     return replace(plan, cluster=replace(plan.cluster, version=download.default_version))
 
 
 def _refuse_unseen_aging(plan: Plan) -> None:
-    signs = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
+    signs = driver_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
     if (milestone := plan.aging.until) and milestone not in signs:
         choice = f"try {' or '.join(signs)}" if signs else "aging.messages works with every system"
         raise PlanError(f"aging: the lab cannot see a {milestone} in the stores of this cluster; {choice}")
@@ -282,11 +282,11 @@ def _demand(checked: CheckedPlan) -> Demand:
 
 def _users_sources(plan: Plan) -> dict[str, bytes]:
     """Return the content of the user's system file and workload file by their names, as far as the plan has them."""
-    product = product_of(plan)
+    driver = driver_of(plan)
     sources = {}
-    if (system := product.kept_file(plan)) is not None:
+    if (system := driver.kept_file(plan)) is not None:
         sources[Path(plan.cluster.system).name] = system
-    if plan.load.has_workload_file and (workload := product.workload(plan)) is not None:
+    if plan.load.has_workload_file and (workload := driver.workload(plan)) is not None:
         sources[Path(plan.load.workload).name] = workload.file.source
     return sources
 
@@ -337,9 +337,9 @@ def _why_no_file_moments(base: Plan, envelope: Envelope, *, is_here: bool) -> st
 
 def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster = checked.cluster
-    product = product_of(checked)
-    name = product.title(checked)
-    has_releases = product.download() is not None
+    driver = driver_of(checked)
+    name = driver.title(checked)
+    has_releases = driver.download() is not None
     is_own_build = has_releases and (names_folder(cluster.version) or OWN_VERSION.search(cluster.version) is not None)
     return Subject(
         system=" ".join(filter(None, (name, cluster.version, cluster.mode and f"in mode {cluster.mode}"))),

@@ -16,7 +16,7 @@ from lab.plan.schedules.target_choice import FaultWord
 from lab.plan.schedules.tolerated_faults import Envelope, Reach, family_of
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect, Need
-lazy from lab.systems import envelope_of, product_of
+lazy from lab.systems import driver_of, envelope_of
 
 SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-follower", "isolate-slave")
 """The targets that a plan may name for a kind of fault that the envelope allows on one node only."""
@@ -66,7 +66,7 @@ def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
             return reason
     if word != kind and effects.has(Need.PROMOTION, Need.MEMBERSHIP):
         return f"its node and its time depend on the state of the cluster, so write {kind} without target and options"
-    claims = product_of(plan).claims(plan)
+    claims = driver_of(plan).claims(plan)
     if effects.has(Effect.PROMOTES) and claims.to_copy_after_promotion != claims.to_copy:
         return f'a promoted follower would acknowledge alone, so set cluster.promote_as = "{SAME}"'
     return ""

@@ -39,7 +39,7 @@ from lab.stages.checking.fault_needs import with_fault_needs
 from lab.stages.checking.rolls import roll_mistakes, roll_remarks
 from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
 from lab.systems.interface.secret_settings import with_masked_settings
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.version import VERSION, commit
 lazy from lab.stages.checking.adaptive import outside_envelope, with_adaptive_defaults
 lazy from lab.stages.extensions.loading import checked_digests
@@ -71,7 +71,7 @@ class CheckedPlan:
         self.plan: Final = plan
         self.topology: Final[Topology] = topology_of(plan)
         self.seed: Final[int] = plan.seed
-        self.settings: Final[Resolved] = product_of(plan).resolved_settings(plan, origins)
+        self.settings: Final[Resolved] = driver_of(plan).resolved_settings(plan, origins)
         """The values with which servers, topic and clients begin, each with its origin."""
         self.caveats: Final = (*caveats, *shadowed_sentences(self.settings))
         """What the plan asks for and the run does not do. They go into the history, since they limit its result."""
@@ -111,7 +111,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = with_located_system(product_of(plan).with_needs(with_fault_needs(plan)), source)
+    plan = with_located_system(driver_of(plan).with_needs(with_fault_needs(plan)), source)
     # With the digest that a stored plan has, the checks would take its system file for loaded, and call it.
     versions = {name: version for name, version in plan.versions.items() if name != DIGEST_KEY}
     refuse_mistakes(replace(plan, versions=versions), unread, source, tables)
@@ -122,10 +122,10 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
     """Return `plan_of_tables` with its roles, and without the values that options have replaced, so that it means the
     same if it is saved. This executes a system file, but needs no server."""
     plan = plan_of_tables(tables, source)
-    product = product_of(plan)
-    plan = product.with_roles(plan, source)
+    driver = driver_of(plan)
+    plan = driver.with_roles(plan, source)
     try:
-        return without_replaced(plan, product.resolved_settings(plan, origins_in(source, tables)))
+        return without_replaced(plan, driver.resolved_settings(plan, origins_in(source, tables)))
     except SetupError, NotSurveyedError:  # a library or a survey is missing, which `check_tables` reports
         return plan
 
@@ -133,24 +133,24 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
 def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
-    product = product_of(plan)
+    driver = driver_of(plan)
     as_written = plan
     bare_times = [*times_without_unit(plan, tables)]
-    plan = with_masked_settings(plan, product.declared_settings())
-    plan = with_located_system(product.with_roles(product.with_needs(with_fault_needs(plan)), source), source)
+    plan = with_masked_settings(plan, driver.declared_settings())
+    plan = with_located_system(driver.with_roles(driver.with_needs(with_fault_needs(plan)), source), source)
     added = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}
     about_services: list[str] = []
-    if product.survey is not None:
+    if driver.survey is not None:
         refuse_mistakes(plan, unread, source, tables)  # before the survey, which takes long
-        plan, about_services = product.survey(plan, source, tables, may_start=may_start)
+        plan, about_services = driver.survey(plan, source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
     plan, origins = with_saved_cpu(plan, added | origins_in(source, tables))
-    plan = without_replaced(plan, product.resolved_settings(plan, origins))
-    review = product.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
+    plan = without_replaced(plan, driver.resolved_settings(plan, origins))
+    review = driver.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
-    plan = product.with_possible_load(resolve(plan))
-    plan, about_distance = with_time_for_distance(with_paced_polls(product.with_usual_routing(plan)))
+    plan = driver.with_possible_load(resolve(plan))
+    plan, about_distance = with_time_for_distance(with_paced_polls(driver.with_usual_routing(plan)))
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
@@ -158,7 +158,7 @@ def _checked(
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
     caveats += _replaced_defaults(with_located_system(as_written, source), plan)
-    caveats += product.remarks(plan)
+    caveats += driver.remarks(plan)
     caveats += pause_caveats(plan)
     caveats += drawn_group_caveats(plan)
     remarks = roll_remarks(plan)
@@ -175,11 +175,11 @@ def refuse_mistakes(
     found while the plan was read.
 
     Settings that only a downloaded server or a system file knows are not checked here, since the server may be missing
-    on this machine (`Product.installed_review`).
+    on this machine (`Driver.installed_review`).
     """
     mistakes = [*mistakes_of(plan)]
     places = {mistake.at for mistake in mistakes}
-    review = product_of(plan).settings_review(plan)
+    review = driver_of(plan).settings_review(plan)
     mistakes += (mistake for mistake in review.mistakes if not mistake.at or mistake.at not in places)
     if all_mistakes := [*source.mistakes, *unread, *independent_mistakes(mistakes, unread)]:
         raise refusal(all_mistakes, source, tables)
@@ -239,14 +239,14 @@ def resolve(plan: Plan) -> Plan:
     Raises SetupError if a server or a client that the plan names is missing, and PlanError for a mistake in a user's
     file.
     """
-    plan = product_of(plan).with_versions(plan)
+    plan = driver_of(plan).with_versions(plan)
     of_lab = {
         "python": platform.python_version(),
         "kernel": platform.release(),
         "brokerlab": VERSION,
         "commit": commit(),
     }
-    if plan.load.has_workload_file and (workload := product_of(plan).workload(plan)) is not None:
+    if plan.load.has_workload_file and (workload := driver_of(plan).workload(plan)) is not None:
         of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
     versions = of_lab | plan.versions
     if plan.files:

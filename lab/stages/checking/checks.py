@@ -38,7 +38,7 @@ from lab.stages.checking.values import (
     wrong_times,
     wrong_webhook,
 )
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.injectors.custom_injectors import Removal
 from nemesis.timing.prerequisites import USUAL_CAUSES, Prerequisite, may_disturb_nodes, prerequisite_of
 
@@ -63,7 +63,7 @@ def _moment_that_needs_a_cause(fault: str, plan: Plan) -> Prerequisite | None:
     moment = prerequisite_of(fault)
     if moment is None or not moment.is_awaited:
         return None
-    is_unknown_server = product_of(plan).may_elect_unprompted or bool(plan.flaws)
+    is_unknown_server = driver_of(plan).may_elect_unprompted or bool(plan.flaws)
     if is_unknown_server or plan.sites.latency.ns or plan.sites.latencies:
         return None
     has_settings = any(getattr(plan, table) for table in SETTING_TABLES)
@@ -87,7 +87,7 @@ def _wrong_sites(plan: Plan) -> Iterator[Mistake]:
                 f"{site}: a zone's name is site- and lower-case letters, digits or '-', such as site-b", place
             )
         for number, host in enumerate(hosts):
-            if host not in topology.hosts and product_of(plan).knows_nodes(plan):
+            if host not in topology.hosts and driver_of(plan).knows_nodes(plan):
                 yield Mistake(
                     f"{site}: no host is called {host}{nearest(host, topology.hosts)}", (*place, number), NAMED_BY
                 )
@@ -111,7 +111,7 @@ def _wrong_sites(plan: Plan) -> Iterator[Mistake]:
 
 def _wrong_ephemeral_roles(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each role in cluster.ephemeral that has no nodes with a store."""
-    if not plan.cluster.ephemeral or not product_of(plan).knows_nodes(plan):
+    if not plan.cluster.ephemeral or not driver_of(plan).knows_nodes(plan):
         return
     topology = topology_of(plan)
     roles = [*dict.fromkeys((BROKER, topology.broker_role, *topology.others))]
@@ -130,7 +130,7 @@ def _call_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield the mistakes of a plan whose workload makes calls, such as get and put, and sends no messages."""
     if plan.load.sends_messages:
         return
-    supports_calls = product_of(plan).takes_own_workloads
+    supports_calls = driver_of(plan).takes_own_workloads
     if not supports_calls:
         yield Mistake(_why_unsupported(plan.load), at=WORKLOAD, also=(SYSTEM,))
         return
@@ -187,7 +187,7 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "plan name": unusable_plan_name,
     "words": unknown_words,
     "workload without messages": _call_mistakes,
-    "product": lambda plan: product_of(plan).mistakes(plan),
+    "product": lambda plan: driver_of(plan).mistakes(plan),
     "gates and bounds": wrong_limits,
     "measured demands": unmeasured_demands,
     "webhook": wrong_webhook,

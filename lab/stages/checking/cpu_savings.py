@@ -10,9 +10,9 @@ from lab.plan.duration import Duration
 from lab.plan.plan import Load, Plan
 from lab.plan.settings.assignments import Layer, Origin, Origins
 from lab.plan.settings.resolved import Resolved
+from lab.systems.driver import FULL_POLL
 from lab.systems.interface.changes import changes_of
-from lab.systems.product import FULL_POLL
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 lazy from lab.stages.checking.remedied import with_changes
 
 BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": FULL_POLL}
@@ -47,17 +47,17 @@ def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> C
     `values` are the plan's settings; what the user has set stays as it is. A cluster that `is_upgraded` keeps its idle
     features, since the other version has to read their files, too.
     """
-    product = product_of(plan)
+    driver = driver_of(plan)
     settings: dict[str, str] = {}
     cluster_keys: dict[str, str] = {}
     assumed = []
-    if product.timer_slack is not None and plan.cluster.timer_slack is None:
-        cluster_keys["timer_slack"] = str(product.timer_slack)
+    if driver.timer_slack is not None and plan.cluster.timer_slack is None:
+        cluster_keys["timer_slack"] = str(driver.timer_slack)
         assumed.append(
-            f"The servers' timers fired up to {product.timer_slack} late (`cluster.timer_slack` in the plans), since "
+            f"The servers' timers fired up to {driver.timer_slack} late (`cluster.timer_slack` in the plans), since "
             "their idle threads would otherwise take much of this machine's CPU time."
         )
-    idle_features = () if is_upgraded else product.idle_features(plan)
+    idle_features = () if is_upgraded else driver.idle_features(plan)
     for feature in idle_features:
         value = values.in_force(feature.setting)
         if value is None or not value.is_given:
@@ -66,7 +66,7 @@ def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> C
                 f"The servers ran without {feature.name}, which the load does not need. On one machine its work would "
                 f"lengthen every stall; `--set {feature.setting}={feature.on}` keeps it."
             )
-    load_keys = BATCHED_POLLS if product.has_costly_polls(plan) else {}
+    load_keys = BATCHED_POLLS if driver.has_costly_polls(plan) else {}
     return CpuSavings(settings=settings, cluster_keys=cluster_keys, load_keys=load_keys, assumed=assumed)
 
 
@@ -75,13 +75,13 @@ def with_saved_cpu(plan: Plan, origins: Origins) -> tuple[Plan, Origins]:
     its settings. The savings depend on the release, so a user's plan gets them only when it is run."""
     if not plan.save_cpu:
         return plan, origins
-    product = product_of(plan)
+    driver = driver_of(plan)
     is_upgraded = any(change.version for _, change in changes_of(plan))
-    savings = cpu_savings(plan, product.resolved_settings(plan, origins), is_upgraded=is_upgraded)
+    savings = cpu_savings(plan, driver.resolved_settings(plan, origins), is_upgraded=is_upgraded)
     if savings.cluster_keys:
-        plan = replace(plan, cluster=replace(plan.cluster, timer_slack=product.timer_slack))
+        plan = replace(plan, cluster=replace(plan.cluster, timer_slack=driver.timer_slack))
     for key, value in savings.settings.items():
-        table = product.table_of_setting(key)
+        table = driver.table_of_setting(key)
         plan = replace(plan, **{table: {**getattr(plan, table), key: value}})
         origins = {**origins, (table, key): Origin(Layer.LAB)}
     return replace(plan, save_cpu=False), origins
@@ -100,7 +100,7 @@ POLLS_PER_BOUND: Final = 10
 
 def with_paced_polls(plan: Plan) -> Plan:
     """Return the plan with a `poll_pause` and a `poll_batch` that fit its queues, unless it has a pause."""
-    polls = product_of(plan).polls_per_round(plan)
+    polls = driver_of(plan).polls_per_round(plan)
     if polls <= FEW_QUEUES or plan.sets("load.poll_pause"):
         return plan
     measurable_s = [plan.judge.bounds[name] / POLLS_PER_BOUND for name in DELIVERY_BOUNDS if name in plan.judge.bounds]
@@ -112,6 +112,6 @@ def with_paced_polls(plan: Plan) -> Plan:
 def pause_caveats(plan: Plan) -> list[str]:
     """Return a sentence for the result of a real run if the pause between polls of many queues delays deliveries."""
     pause = plan.load.poll_pause
-    if plan.simulated or pause.ns <= Load().poll_pause.ns or product_of(plan).polls_per_round(plan) <= FEW_QUEUES:
+    if plan.simulated or pause.ns <= Load().poll_pause.ns or driver_of(plan).polls_per_round(plan) <= FEW_QUEUES:
         return []
     return [f"The time to delivery includes up to {pause} between polls (load.poll_pause)."]

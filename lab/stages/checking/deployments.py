@@ -10,7 +10,7 @@ from lab.plan.fault_tables import spec_of
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load, Plan
 from lab.plan.workload_catalogue import BOUND, DISJOINT, OVERLAPPING, UNSHARED
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.effects import Effect, Need
 from nemesis.injectors.operator_injectors import ConsumerChange, Deployment
@@ -74,7 +74,7 @@ def _why_filter_cannot_change(deployment: Deployment, plan: Plan) -> str:
     """
     if not deployment.labels:
         return ""
-    supported_plan = product_of(plan).with_possible_load(plan)  # reduced to the filters that this system supports
+    supported_plan = driver_of(plan).with_possible_load(plan)  # reduced to the filters that this system supports
     return (
         _why_labels_unavailable(deployment.labels, supported_plan.load)
         or _why_group_cannot_change(deployment, supported_plan.load)
@@ -150,7 +150,7 @@ def _why_labels_must_stay(group: str, initial: Mapping[str, set[str]], kept: Map
 def _discards_unwanted_messages(plan: Plan) -> bool:
     """Return whether the topic keeps messages only for subscribers: it is an exchange, or consuming deletes them."""
     is_exchange = plan.load.sharing == BOUND
-    return is_exchange or product_of(plan).claims(plan).consuming_removes
+    return is_exchange or driver_of(plan).claims(plan).consuming_removes
 
 
 def _labels_kept_by_group(

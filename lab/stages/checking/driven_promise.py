@@ -12,7 +12,7 @@ from lab.errors import PlanError
 from lab.plan.fault_tables import FaultStep, Nemesis
 from lab.plan.plan import Plan
 from lab.systems.interface.changes import changes_of
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
@@ -43,4 +43,4 @@ def _is_weakened(calm: Plan, rolled: Plan) -> bool:
 
 def _promise_strength(plan: Plan) -> tuple[int, bool, bool, int]:
     """Return what an acknowledgement promises with the weakest settings of a plan, as a value that can be compared."""
-    return product_of(plan).claims(plan).strength
+    return driver_of(plan).claims(plan).strength

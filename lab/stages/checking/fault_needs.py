@@ -12,7 +12,7 @@ from lab.plan.topology import (
     groups_of_faults,
     has_effect,
 )
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect, Need
 
@@ -27,7 +27,7 @@ def with_fault_needs(plan: Plan) -> Plan:
         return plan
     if has_effect(plan, Need.SECOND_LINK):
         plan = plan.with_absent("cluster", lines=2)
-    if has_effect(plan, Need.BROKER_GROUPS) and product_of(plan).has_broker_groups:
+    if has_effect(plan, Need.BROKER_GROUPS) and driver_of(plan).has_broker_groups:
         plan = _with_named_groups(_with_group_changes_as_steps(plan))
     return plan
 

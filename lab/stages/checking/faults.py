@@ -15,7 +15,7 @@ from lab.plan.system_names import is_compose_file
 from lab.plan.topology import Topology, disk_of, disks_fail, topology_of
 from lab.stages.checking.deployments import why_impossible
 from lab.stages.checking.fault_targets import why_unreachable
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import CatalogueError, FaultSpec, kind_of, parse, without_pattern
 from nemesis.command_step import TARGET_HOST, TARGET_VARIABLES, variable_names
 from nemesis.effects import Effect, Need
@@ -106,7 +106,7 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
         spec = None
         try:
             spec = parse(text)
-            if not product_of(plan).knows_nodes(plan):
+            if not driver_of(plan).knows_nodes(plan):
                 return
             spec.check_names(topology.hosts, groups)
         except CatalogueError as error:
@@ -138,7 +138,7 @@ def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
     fault_words = re.split(r"[][:/+, ]+", without_pattern(spec.asked))
     if reason := why_impossible(spec.text, plan):
         raise PlanError(f"{spec.text}: {reason}")
-    product_of(plan).refuse_fault(spec, plan, fault_words)
+    driver_of(plan).refuse_fault(spec, plan, fault_words)
     if spec.effects.has(Need.OWN_DISK) and disk_of(plan) == "folder":
         cuts_power = spec.effects.has(Effect.LOSES_UNSYNCED)
         why = "loses nothing with its power" if cuts_power else "lies on the machine's own disk"
@@ -230,6 +230,6 @@ def _wrong_host(host: str, plan: Plan, *, has_target: bool) -> str:
     """Return a message if the key `host` of a command names no host of the plan's cluster; else ""."""
     if host == TARGET_HOST:
         return "" if has_target else f'host = "{TARGET_HOST}" needs a target, such as target = "leader"'
-    if not host or not product_of(plan).knows_nodes(plan) or host in (hosts := topology_of(plan).hosts):
+    if not host or not driver_of(plan).knows_nodes(plan) or host in (hosts := topology_of(plan).hosts):
         return ""
     return f"no host is called {host!r}{nearest(host, [*hosts, TARGET_HOST])}"

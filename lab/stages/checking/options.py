@@ -13,8 +13,8 @@ from lab.plan.plan import ClusterTable
 from lab.plan.settings.assignments import SETTING_TABLES, Layer, Origin, Slot
 from lab.plan.spellings import as_meant
 from lab.plan.system_names import system_named
-from lab.systems.product import Choices, Product
-from lab.systems.registry import product_named
+from lab.systems.driver import Choices, Driver
+from lab.systems.registry import driver_named
 from nemesis.vocabulary import kind_of
 
 _OPTION_OF_KEY: Final = {"cluster.system": "system", "cluster.version": "version", "cluster.mode": "mode"}
@@ -76,15 +76,15 @@ def default_tables(options: RunOptions) -> dict[str, Any]:
     """Return the tables of the default plan of the system that the options name."""
     keys = [setting.partition("=")[0].strip() for setting in options.settings]
     choices = Choices(system_named(options.system or ClusterTable().system), options.mode or "", keys, options.nemesis)
-    return product_named(choices.system).default_tables(choices)
+    return driver_named(choices.system).default_tables(choices)
 
 
 def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, Any]:
     """Return new tables: those of the plan with the options laid over them. Raises PlanError."""
     merged = as_meant(tables)
     if options.mode:
-        product = product_named(options.system) if options.system else _product_in(merged)
-        product.move_to_mode(merged, options.mode)
+        driver = driver_named(options.system) if options.system else _driver_in(merged)
+        driver.move_to_mode(merged, options.mode)
     for table, key, value in (
         ("cluster", "system", options.system),
         ("cluster", "version", options.version),
@@ -146,16 +146,16 @@ def _with_explicit_folder(text: str) -> str:
 def version_named(system: str, text: str) -> str:
     """Return the version for the text of --version or --upgrade-to, which may be the path of the user's own server.
     Raises PlanError."""
-    download = product_named(system).download() if "/" in text else None
+    download = driver_named(system).download() if "/" in text else None
     return text if download is None else download.version_named(text)
 
 
 def option_origins(tables: Mapping[str, Any], options: RunOptions) -> dict[Slot, Origin]:
     """Return the origins of the values that --set has given to these tables, even if the plan had the same ones."""
-    product = _product_in(tables)
+    driver = _driver_in(tables)
     origins = {}
     for key in parse_properties(options.settings):
-        place = place_in_plan(tables, key) or (product.table_of_setting(key), key)
+        place = place_in_plan(tables, key) or (driver.table_of_setting(key), key)
         if place[0] in SETTING_TABLES:
             origins[place[0], place[1]] = Origin(Layer.OPTION)
     return origins
@@ -178,14 +178,14 @@ def set_value(tables: dict[str, Any], key: str, value: object) -> None:
     if place := place_in_plan(tables, key):
         set_plan_key(tables, place, value)
         return
-    product = _product_in(tables)
-    for table, replaced_key in product.declared_settings().replaced_slots(tables, key):
+    driver = _driver_in(tables)
+    for table, replaced_key in driver.declared_settings().replaced_slots(tables, key):
         del tables[table][replaced_key]
-    _table(tables, product.table_of_setting(key))[key] = value
+    _table(tables, driver.table_of_setting(key))[key] = value
 
 
-def _product_in(tables: Mapping[str, Any]) -> Product:
-    return product_named(str(_table(dict(tables), "cluster").get("system")))
+def _driver_in(tables: Mapping[str, Any]) -> Driver:
+    return driver_named(str(_table(dict(tables), "cluster").get("system")))
 
 
 def _table(merged: dict[str, Any], name: str) -> dict[str, Any]:

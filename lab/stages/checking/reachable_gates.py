@@ -13,7 +13,7 @@ from lab.plan.duration import NS_PER_S
 from lab.plan.fault_tables import LONGEST_GATE_WAIT
 from lab.plan.plan import Plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.effects import Effect
 from nemesis.timing.prerequisites import may_disturb_nodes, prerequisite_of
 
@@ -105,7 +105,7 @@ def _stretches_around_faults(plan: Plan, schedule: Sequence[FaultPlan], gates: G
     if not schedule or not all(map(_strikes_on_time, schedule)):
         return
     # The partitions of a system file share a gate, and so do the topics of a workload with routes.
-    is_shared = not product_of(plan).has_broker_groups or plan.load.declared.has_routes
+    is_shared = not driver_of(plan).has_broker_groups or plan.load.declared.has_routes
     groups = 1 if is_shared else len(plan.cluster.nodes)
     first = schedule[0]
     yield Stretch("warm_send_ok", "before the first fault", groups * gates.warm_send_ok, first.at_ns, first.is_drawn)

@@ -9,7 +9,7 @@ from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.resolved import Resolved
 from lab.stages.checking.options import RunOptions, apply_options
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[str, Any]:
@@ -22,7 +22,7 @@ def with_changes(tables: Mapping[str, Any], changes: Mapping[str, str]) -> dict[
 
 def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, Any]:
     plan, _ = plan_from_tables(tables)
-    if product_of(plan).survey is not None:
+    if driver_of(plan).survey is not None:
         raise PlanError("the lab runs a compose file as it is, so it cannot add nodes or change the mode")
     if (mode := remedy.topology.get(MODE, plan.cluster.mode)) != plan.cluster.mode:
         tables = apply_options(tables, RunOptions(mode=mode))
@@ -37,7 +37,7 @@ def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, An
 def present_topology(plan: Plan) -> dict[str, str]:
     """Return the mode and the numbers of nodes of a plan, in the flat form of a `Remedy`."""
     cluster = plan.cluster
-    mode = product_of(plan).mode(plan)
+    mode = driver_of(plan).mode(plan)
     counts = {REPLICAS: min(cluster.nodes), GROUPS: len(cluster.nodes), "namesrvs": cluster.namesrvs}
     counts |= {f"{ROLE}{role}": count for role, count in cluster.roles.items()}
     topology = {key: str(count) for key, count in counts.items()} | {MODE: mode.name if mode else cluster.mode}

@@ -14,7 +14,7 @@ from lab.plan.settings.declared import Scope
 from lab.plan.settings.restart_hazards import hazards_between
 from lab.plan.settings.sentences import shadowed_sentences
 from lab.systems.interface.changes import changes_of, rolled_plans
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.injectors.operator_injectors import Change
 
 
@@ -31,9 +31,9 @@ def roll_mistakes(plan: Plan) -> Iterator[Mistake]:
 def roll_remarks(plan: Plan) -> list[str]:
     """Return a sentence for each value that has no effect after a roll, unless it had none from the start, and for
     each that loses messages if a restart deploys it."""
-    product = product_of(plan)
-    stages = [plan, *rolled_plans(plan, product.resolved_settings(plan), product.changed)]
-    values = [product.resolved_settings(stage) for stage in stages]
+    driver = driver_of(plan)
+    stages = [plan, *rolled_plans(plan, driver.resolved_settings(plan), driver.changed)]
+    values = [driver.resolved_settings(stage) for stage in stages]
     first, *later = map(shadowed_sentences, values)
     remarks = [f"after the roll, {sentence}" for sentence in chain(*later) if sentence not in first]
     for before, after in pairwise(values):
@@ -44,18 +44,18 @@ def roll_remarks(plan: Plan) -> list[str]:
 def checked_change(plan: Plan, change: Change) -> Plan:
     """Return the plan of the nodes after a change, without faults. Raises PlanError if they cannot run so, and
     SetupError if their server is missing."""
-    product = product_of(plan)
+    driver = driver_of(plan)
     calm = replace(plan, fault=(), nemesis=Nemesis())
-    declared = product.resolved_settings(calm).declared
+    declared = driver.resolved_settings(calm).declared
     for key in change.settings:
         if declared.scope_of(key) is not Scope.SERVER:
             raise PlanError(f"roll: {key} is no setting of the servers, so no restart changes it")
         if declared[role_and_key(key)[1]].feature:
             raise PlanError(f"roll: {key} is the level of a feature, which only the fault finalize changes")
-    if reason := product.change_refusal(calm, change):
+    if reason := driver.change_refusal(calm, change):
         raise PlanError(f"roll: {reason}")
-    changed = product.changed(calm, change)
-    mistakes = [*product.mistakes(changed), *product.settings_review(changed).mistakes]
-    if mistakes := mistakes or [*product.installed_review(changed).mistakes]:
+    changed = driver.changed(calm, change)
+    mistakes = [*driver.mistakes(changed), *driver.settings_review(changed).mistakes]
+    if mistakes := mistakes or [*driver.installed_review(changed).mistakes]:
         raise PlanError(f"after the roll: {'; '.join(mistake.words for mistake in mistakes)}")
     return changed

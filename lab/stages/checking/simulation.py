@@ -7,7 +7,7 @@ from checkers.declarations.check_names import code_of, name_of
 from lab.errors import PlanError
 from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import FAST_HEAL, Load, Plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
 from nodes.flaws import DEGRADING_FLAWS, Flaw
@@ -44,7 +44,7 @@ def refuse_simulated(plan: Plan) -> None:
 
 
 def _real_parts(plan: Plan) -> Iterator[tuple[Place, str, str]]:
-    if not product_of(plan).can_be_simulated:
+    if not driver_of(plan).can_be_simulated:
         yield ("cluster", "system"), f"the system {plan.cluster.system}", NO_PROGRAMS
     if plan.load.client != Load().client:
         yield ("load", "client"), f"the client {plan.load.client}", NO_PROGRAMS

@@ -16,7 +16,7 @@ from lab.stages.checking.checked_plan import plan_of_tables
 from lab.stages.checking.options import RunOptions, apply_options, version_named
 from lab.stages.checking.slow_consumers import BACKLOG_S, backlog_load
 from lab.systems.fetching import fetch_missing
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
@@ -39,7 +39,7 @@ def upgrade_steps(version: str, failover_s: float | None, back_to: str = "") -> 
 
 def first_version(plan: Plan, version: str) -> str:
     """Return the version from which a plan's cluster is upgraded to this one. Raises PlanError if they are equal."""
-    if (first := product_of(plan).version_to_return_to(plan)) == version:
+    if (first := driver_of(plan).version_to_return_to(plan)) == version:
         raise PlanError(f"--upgrade-to {version}: the cluster begins with that version; name another with --version")
     return first
 
@@ -54,14 +54,14 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     plan = plan_of_tables(calm, source)
     version = version_named(plan.cluster.system, version)
     fetch_missing(plan)  # the steps depend on the system file, which imports its client library
-    product = product_of(plan)
+    driver = driver_of(plan)
     first = first_version(plan, version)
     load = dict[str, Any](LOAD)
     failover_s = None
     from_start = {}
     try:
-        plan = product.with_roles(plan, source)
-        if (file := product.system_file(plan)) is not None and not file.has("consumer"):
+        plan = driver.with_roles(plan, source)
+        if (file := driver.system_file(plan)) is not None and not file.has("consumer"):
             del load["consumers"], load["handling"]
         elif file is not None:
             # Consumers that begin at the end of a queue would skip messages until their first commit.
@@ -71,11 +71,11 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
             pace = load | calm.get("load", {})
             if file.promise(plan).consuming_removes and pace["consumers"] and pace["rate"]:
                 # The other version has to read messages that the first one has stored.
-                stated = product.claims_without_server(plan, settings)
+                stated = driver.claims_without_server(plan, settings)
                 load |= backlog_load(stated, pace["consumers"], pace["rate"], plan.load.message_bytes)
                 within = f"{Drain().consume_within.s + BACKLOG_S:.0f}s"
                 calm["drain"] = {"consume_within": within, **calm.get("drain", {})}
-        if (claims := product.claims(plan)).fails_over:
+        if (claims := driver.claims(plan)).fails_over:
             failover_s = max(claims.election_s, claims.recovery_s) + plan.load.route_poll.s + 2 * SERVING.s
     except SetupError, NotSurveyedError:  # the check of the whole plan reports it, or surveys the compose file
         failover_s = FAILOVER_S

@@ -22,7 +22,7 @@ from lab.plan.user_files import check_files
 from lab.plan.workload_catalogue import Workload, workload_names
 from lab.plan.workload_needs import WORKLOAD
 from lab.recording.rundir import LATEST
-from lab.systems.registry import known_losses_of, product_of
+from lab.systems.registry import driver_of, known_losses_of
 from nemesis.flaws import InjectorFlaw
 from nodes.flaws import Flaw
 lazy from checkers.check_catalogue import CHECKERS
@@ -52,7 +52,7 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
         if key.words:
             value = getattr(getattr(plan, key.table) if key.table else plan, key.name)
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
-    if plan.cluster.services and product_of(plan).survey is None:
+    if plan.cluster.services and driver_of(plan).survey is None:
         yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
     if plan.judge.expect not in check_files(plan):
         yield from _unknown_expectation(plan.judge.expect)
@@ -187,7 +187,7 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
 def refused_names(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about names of topics and consumer groups that brokers and clients would refuse only after the
     cluster has started."""
-    punctuation = product_of(plan).topic_punctuation
+    punctuation = driver_of(plan).topic_punctuation
     names = [("load", "topic", plan.load.topic), ("load", "group", plan.load.group)]
     names += (("cluster", "topics", topic) for topic in plan.cluster.topics)
     for table, key, name in names:

@@ -32,7 +32,7 @@ from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.loading.load_phase import WORKER_READY_S, LoadPhase
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.stages.waits import Waits
-from lab.systems import product_of
+from lab.systems import driver_of
 lazy from lab.load.workloads.control_key import needed_control_key, needed_control_lock
 lazy from lab.load.workloads.final_state import needed_reads
 
@@ -272,7 +272,7 @@ async def _try_control_key(
 ) -> None:
     """If the ``finished`` reads lack a kept key that may have expired, repeat its calls on a new key, with the same
     time between them."""
-    workload = product_of(cluster.plan).workload(cluster.plan)
+    workload = driver_of(cluster.plan).workload(cluster.plan)
     assert workload is not None, "the plan has a workload without messages"
     control = await asyncio.to_thread(needed_control_key, journals, workload.model, workload.model_traits, run)
     if control is None or control.age_ns > MAX_CONTROL_AGE_NS:

@@ -24,7 +24,7 @@ from lab.recording.rundir import RunDir, readable
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.journaling.machine_watch import MachineWatch
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.interface.contract import Views
 lazy from lab.stages.extensions.loading import files_of
 
@@ -145,12 +145,12 @@ FILES_FOLDER: Final = "files"
 def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
     """Copy the user's Python files into the run's folder, and return the plan that names the copies, so that the
     run can be repeated after the originals have changed."""
-    product = product_of(plan)
+    driver = driver_of(plan)
     cluster = plan.cluster
     load = plan.load
-    if (content := product.kept_file(plan)) is not None:
+    if (content := driver.kept_file(plan)) is not None:
         cluster = replace(cluster, system=_write_copy(folder, SYSTEM_FOLDER, cluster.system, content))
-    if load.has_workload_file and (workload := product.workload(plan)) is not None:
+    if load.has_workload_file and (workload := driver.workload(plan)) is not None:
         load = replace(load, workload=_write_copy(folder, WORKLOAD_FOLDER, load.workload, workload.file.source))
     if plan.files:
         copies = [_write_copy(folder, FILES_FOLDER, name, file.source) for name, file in files_of(plan).items()]

@@ -21,7 +21,7 @@ from lab.stages.run_size import (
     storing_node_count,
 )
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems import product_of
+from lab.systems import driver_of
 
 MEASURE_EVERY_S: Final = 0.2
 FULL_DISK_BYTES: Final = 64 * 1024
@@ -49,7 +49,7 @@ class SizeWatch:
         self._has_stores_in_folder = has_stores_in_folder(plan)
         self._has_stores_in_memory = has_stores_in_memory(plan)
         self._has_node_disks = not plan.simulated and disk_of(plan) != "folder"
-        self._usable_disk_share = product_of(plan).usable_disk_share if self._has_stores_in_folder else 1.0
+        self._usable_disk_share = driver_of(plan).usable_disk_share if self._has_stores_in_folder else 1.0
         self._free_at_start: dict[Resource, int] = {}
         self._next_measurement_s = 0.0
 

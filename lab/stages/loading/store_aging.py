@@ -21,7 +21,7 @@ from lab.show import Show
 from lab.stages.journaling.lab_journal import LabJournal
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.stages.waits import Waits
-from lab.systems import product_of
+from lab.systems import driver_of
 from nemesis.world import InjectorError
 
 POLL_S: Final = 0.25
@@ -147,7 +147,7 @@ def _files_to_watch(plan: Plan) -> AgingSign | None:
     """Return which files of the tested product show the plan's goal, a rolled log or a checkpoint; None if unknown."""
     if plan.simulated:
         return None
-    files_by_goal = product_of(plan).aging_signs(plan)
+    files_by_goal = driver_of(plan).aging_signs(plan)
     return files_by_goal.get(plan.aging.until)
 
 

@@ -10,7 +10,7 @@ from checkers.facts.faults.changed_settings import CHANGED_SETTINGS, ChangedSett
 from lab.errors import LabError
 from lab.plan.plan import Plan
 from lab.stages.tested_cluster.testcluster import TestCluster
-from lab.systems import product_of
+from lab.systems import driver_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
@@ -71,7 +71,7 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
     if not settings:
         return ()
     before = _guarantees_of(plan)
-    after = _guarantees_of(product_of(plan).changed(plan, Change(settings=settings)))
+    after = _guarantees_of(driver_of(plan).changed(plan, Change(settings=settings)))
     is_dropped = {
         # An ack waits for fewer replicas, or no longer for all in-sync ones.
         Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
@@ -83,5 +83,5 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
 
 def _guarantees_of(plan: Plan) -> Claims:
     """Return what the system promises with a plan's settings."""
-    product = product_of(plan)
-    return product.claims_without_server(plan, product.resolved_settings(plan))
+    driver = driver_of(plan)
+    return driver.claims_without_server(plan, driver.resolved_settings(plan))

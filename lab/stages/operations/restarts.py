@@ -23,7 +23,7 @@ from lab.stages.observing.left_files import left_files
 from lab.stages.starting.start_logs import cause_since, log_sizes
 from lab.stages.tested_cluster.readiness import RoutedLeaders, reasons_not_level
 from lab.stages.tested_cluster.roles import Roles
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.interface.contract import Changes, Features, System, Views
 from nemesis.effects import Need
 from nemesis.injectors.operator_injectors import Change, Reported
@@ -120,7 +120,7 @@ class NodeRestarts:
         plans = self._plan_history.setdefault(node, [self._cluster.plan])  # its configurations, the present one last
         previous_version = self.version(node)
         try:
-            plan = product_of(plans[-1]).changed(plans[-1], change)  # the present configuration plus the change
+            plan = driver_of(plans[-1]).changed(plans[-1], change)  # the present configuration plus the change
             self._configure_next_start(node, plan)
         except LabError as error:
             self._configure_next_start(node, plans[-1])

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lab.plan.plan import Plan
 from lab.plan.user_files import check_files
-from lab.systems import product_of
+from lab.systems import driver_of
 lazy from lab.stages.extensions.checks import checks_in
 lazy from lab.stages.extensions.loading import files_of, loaded_files
 
@@ -29,7 +29,7 @@ NO_CODE: Final = TrustedCode()
 def code_of_plan(plan: Plan) -> TrustedCode:
     """Execute a plan's files, and return their checks and model. Call it only for a plan that the user has just run.
     Raises PlanError."""
-    workload = None if plan.load.sends_messages else product_of(plan).workload(plan)
+    workload = None if plan.load.sends_messages else driver_of(plan).workload(plan)
     model = None if workload is None else workload.own_model
     if not check_files(plan):
         return TrustedCode(model=model)

@@ -19,7 +19,7 @@ from lab.infrastructure import MACHINE_CLOCK, Clock, NodeExit
 from lab.plan.plan import FAST_HEAL, Plan
 from lab.plan.topology import Topology, disk_of, disks_fail, has_effect, needs_slow_links, watches_files
 from lab.recording.rundir import RunDir
-from lab.systems import product_of
+from lab.systems import driver_of
 from nemesis import world
 from nemesis.effects import Need
 from nemesis.world import InjectorError
@@ -187,7 +187,7 @@ class LocalInfrastructure:
         A power cut is refused for a node that has made such a call, since it would lose data that the node has synced.
         Without interception, it is refused for all servers but those of the shipped systems, which make no such call.
         """
-        disks.power.may_call_syncfs = product_of(self._plan).may_call_syncfs(self._plan)
+        disks.power.may_call_syncfs = driver_of(self._plan).may_call_syncfs(self._plan)
         ignores_syncfs = any(map(disks.power.ignores_syncfs, self._topology.nodes))
         is_intercepted = self._syscall_watcher is not None
         if ignores_syncfs and not is_intercepted and not await asyncio.to_thread(obstacle_to_holding):

@@ -37,7 +37,7 @@ from lab.stages.starting.startup import ClusterStartup
 from lab.stages.tested_cluster.guarantees import SendGuarantees
 from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.roles import Roles
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.injectors.custom_injectors import UserFaults
@@ -85,7 +85,7 @@ class TestCluster:
         self.infrastructure: Infrastructure = infrastructure or self._local_infrastructure(may)
         self.clock: Clock = self.infrastructure.clock
         self.hosts: Hosts = self.infrastructure.hosts
-        self.system: System = product_of(self.plan).system(self.plan, self.topology, folder, self.hosts)
+        self.system: System = driver_of(self.plan).system(self.plan, self.topology, folder, self.hosts)
 
         # Hooks that the owner of the cluster may set
         self.on_exit: Callable[[NodeExit], None] | None = None
@@ -249,7 +249,7 @@ class TestCluster:
         SetupError."""
         has_per_node_settings = bool(self.plan.cluster.node_values)
         if has_per_node_settings:  # fail as soon as a node logs that it refuses them, rather than at the time limit
-            refusal_patterns = product_of(self.plan).refusal_lines.at_start
+            refusal_patterns = driver_of(self.plan).refusal_lines.at_start
             await start_unless_refused(self._open(on_started), self.folder.nodes, refusal_patterns)
         else:
             await self._open(on_started)
@@ -292,7 +292,7 @@ class TestCluster:
 
     def _telling_log_lines(self) -> list[tuple[str, str]]:
         """Return pairs (node, log line) that may explain a failed start, without the passwords of a compose file."""
-        system_file = product_of(self.plan).system_file(self.plan)  # the user's definition of the system, if any
+        system_file = driver_of(self.plan).system_file(self.plan)  # the user's definition of the system, if any
         folders = {node: self.folder.node(node) for node in self.topology.nodes}
         lines = logged_lines(folders, self._log_patterns())
         return lines if system_file is None else [(node, system_file.masked(line)) for node, line in lines]

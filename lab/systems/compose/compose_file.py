@@ -16,7 +16,7 @@ from lab.plan.settings.assignments import Assignment, Layer, Origin
 from lab.plan.topology import property_text
 from lab.systems.compose.findings import SILENT, Findings, cached_findings
 from lab.systems.compose.needed_services import TO_EXCLUDE, is_needed
-from lab.systems.compose.own_system import OwnDriver, drivers_of
+from lab.systems.compose.own_system import OwnComposeDriver, compose_drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import Project, read_project
 from lab.systems.compose.running_services import needing_library
@@ -85,12 +85,12 @@ class ComposeFile(SystemFile):
     def __init__(self, project: Project, findings: Findings) -> None:
         self.project = project
         self.findings = findings
-        self.driver = next(driver for driver in drivers_of(project) if driver.name == findings.driver)
+        self.driver = next(driver for driver in compose_drivers_of(project) if driver.name == findings.driver)
         self.in_memory: dict[str, str] = {}
         """The tmpfs mount of each broker that keeps its messages in one; known when the cluster has started."""
         self.failures = {name: text + findings.causes.get(name, "") for name, text in findings.failures.items()}
         """How each service has failed, in the survey or in this run: the end of a sentence that its name begins."""
-        own = self.driver.file if isinstance(self.driver, OwnDriver) else None
+        own = self.driver.file if isinstance(self.driver, OwnComposeDriver) else None
         super().__init__(project.path if own is None else own.path, b"" if own is None else own.source)
         self.digest = project.digest
 
@@ -192,7 +192,7 @@ class ComposeFile(SystemFile):
         project = self.project
         survey = self.findings.survey
         services = {**project.without_image, **project.services}
-        drivers = drivers_of(project)
+        drivers = compose_drivers_of(project)
         images = {services[name].image for name in survey.members}
         reasons = {name: f" {failure}" for name, failure in self.failures.items()}
         for name, service in project.without_image.items():

@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from lab.plan.plan import HELPER
-from lab.systems.compose.drivers.interface import Driver
+from lab.systems.compose.drivers.interface import ComposeDriver
 from lab.systems.compose.services import Service
 
 TO_EXCLUDE: Final = (
@@ -28,7 +28,7 @@ ROLE_WORDS: Final = ("broker", "controller")
 _BEFORE_PROGRAM: Final = r"(?:^|[;&|\n]|\b(?:exec|then|do)\s|\s-c\s|\.sh\s|\bsh\s)\s*(?:[\w./-]*/)?"
 
 
-def is_needed(service: Service, drivers: Sequence[Driver], member_images: Collection[str]) -> bool:
+def is_needed(service: Service, drivers: Sequence[ComposeDriver], member_images: Collection[str]) -> bool:
     """Return whether the cluster is another one without this service. ``drivers`` are all that the file may mean."""
     if is_excluded(service):
         return False
@@ -52,13 +52,13 @@ def is_tool(service: Service) -> bool:
     return bool(TOOL_WORDS.search(_names(service)))
 
 
-def is_of_product(service: Service, drivers: Sequence[Driver], member_images: Collection[str]) -> bool:
+def is_of_product(service: Service, drivers: Sequence[ComposeDriver], member_images: Collection[str]) -> bool:
     """Return whether a service has the image of a member, or whether it or its image is named after the product."""
     words = (*ROLE_WORDS, *(word for driver in drivers for word in driver.words))
     return service.image in member_images or any(word in _names(service) for word in words)
 
 
-def starts_server(command: Sequence[str], drivers: Sequence[Driver]) -> bool:
+def starts_server(command: Sequence[str], drivers: Sequence[ComposeDriver]) -> bool:
     """Return whether a command, which may be a shell's script, starts a server of one of these products."""
     programs = "|".join(driver.programs for driver in drivers if driver.programs)
     return bool(programs and re.search(rf"{_BEFORE_PROGRAM}(?:{programs})(?![\w:.-])", " ".join(command)))

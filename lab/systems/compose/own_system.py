@@ -1,4 +1,5 @@
-"""The driver for a product that the lab does not know: a user's system file, of which `client` and `status` suffice."""
+"""The compose driver for a product that the lab does not know: a user's system file, of which `client` and `status`
+suffice."""
 
 import asyncio
 import contextlib
@@ -11,8 +12,8 @@ from typing import Any, Final
 
 from lab.plan.plan import BROKER
 from lab.plan.topology import property_text
-from lab.systems.compose.drivers import shipped_drivers
-from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers import shipped_compose_drivers
+from lab.systems.compose.drivers.interface import ComposeDriver, Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.system_files.api import Node, NoSuchTopic, Promise, Settings, Status
@@ -24,11 +25,11 @@ PING_S: Final = 1.0
 TOPIC: Final = "brokerlab-survey"
 
 
-def drivers_of(project: Project) -> list[Driver]:
-    """Return the drivers that may recognize the services of a project. Raises PlanError."""
+def compose_drivers_of(project: Project) -> list[ComposeDriver]:
+    """Return the compose drivers that may recognize the services of a project. Raises PlanError."""
     if project.system_file is not None:
-        return [OwnDriver(project.system_file)]
-    drivers = shipped_drivers()
+        return [OwnComposeDriver(project.system_file)]
+    drivers = shipped_compose_drivers()
     return [drivers[project.options["system"]]] if "system" in project.options else [*drivers.values()]
 
 
@@ -57,7 +58,7 @@ class OwnFile(SystemFile):
         return System(super().new_system())
 
 
-class OwnDriver(Driver):
+class OwnComposeDriver(ComposeDriver):
     """Takes the services that x-brokerlab gives a role, or else those for which the file's ``status`` answers."""
 
     def __init__(self, path: Path) -> None:
@@ -65,11 +66,11 @@ class OwnDriver(Driver):
         self.name = path.name
 
     def recognize(self, running: RunningService, port: int) -> bool:
-        """See `Driver`. Any port that replies may be the product's."""
+        """See `ComposeDriver`. Any port that replies may be the product's."""
         return self._answered_ping(running.address, port) is not None
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         roles = {name: role for name in recognized if (role := running[name].service.options.get("role"))}
         others = [name for name in recognized if name not in roles]
         errors = {} if BROKER in roles.values() else self._status_errors(others, running)
@@ -87,11 +88,11 @@ class OwnDriver(Driver):
         return Survey(self.file.title or self.file.path.stem, members, {}, left_out, forwarders=forwarders)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return self.file.system
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
-        """See `Driver`. The file's settings reach only the file, so --set changes all of them."""
+        """See `ComposeDriver`. The file's settings reach only the file, so --set changes all of them."""
         return ""
 
     def _answered_ping(self, address: str, port: int) -> bytes | None:

@@ -31,7 +31,7 @@ from lab.plan.spellings import dotted
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import is_system_file, system_named
 from lab.plan.topology import property_text
-from lab.systems.compose.drivers import shipped_drivers
+from lab.systems.compose.drivers import shipped_compose_drivers
 from lab.systems.compose.passwords import masked, passwords_of, spellings
 from lab.systems.compose.service_tables import (
     Table,
@@ -288,7 +288,7 @@ def read_project(path: Path) -> Project:
     services = _services(path, kept, images, {key: options | own[key] for key in images})
     files = {name: _mounted_files(service) for name, service in services.items()}
     passwords = {password for name, one in services.items() for password in passwords_of(one, files[name])}
-    for driver in shipped_drivers().values():
+    for driver in shipped_compose_drivers().values():
         passwords.update(*map(driver.passwords, services.values()))
     secrets = spellings(passwords)
     digest = hashlib.sha256()
@@ -336,8 +336,12 @@ def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]
         raise PlanError(f"{place}.role must be one word in lower case, such as broker, controller or {HELPER}")
     if not ((port := options.get("port", "1")).isdecimal() and len(port) < 6 and 0 < int(port) < 65536):
         raise PlanError(f"{place}.port must be a number from 1 to 65535")
-    if "system" in options and not is_system_file(options["system"]) and options["system"] not in shipped_drivers():
-        known_systems = f"{', '.join(shipped_drivers())}, or a system file NAME.py"
+    if (
+        "system" in options
+        and not is_system_file(options["system"])
+        and options["system"] not in shipped_compose_drivers()
+    ):
+        known_systems = f"{', '.join(shipped_compose_drivers())}, or a system file NAME.py"
         raise PlanError(f"{place}.system: {options['system']!r} is unknown; known: {known_systems}")
     return options
 

@@ -14,7 +14,7 @@ from lab.errors import SetupError
 from lab.hosts.containers.layers import resolved
 from lab.infrastructure import Hosts, NodeProcesses, RunsContainers
 from lab.plan.system_names import SHIPPED_SYSTEMS
-from lab.systems.compose.drivers.interface import Driver, NotReadyError, Survey
+from lab.systems.compose.drivers.interface import ComposeDriver, NotReadyError, Survey
 from lab.systems.compose.project import Project
 from lab.systems.compose.services import FILE_BYTES_MAX, RunningService
 from lab.systems.downloads.client_libraries import installer
@@ -25,7 +25,7 @@ CALL_S: Final = 60.0
 
 
 @contextlib.contextmanager
-def needing_library(driver: Driver) -> Iterator[None]:
+def needing_library(driver: ComposeDriver) -> Iterator[None]:
     """Turn the failed import of a driver's client library into a SetupError that says how to install it."""
     try:
         yield
@@ -79,7 +79,7 @@ class RunningServices:
                     return content.read(FILE_BYTES_MAX)
         return None
 
-    async def survey(self, driver: Driver, recognized: Mapping[str, Sequence[int]]) -> Survey:
+    async def survey(self, driver: ComposeDriver, recognized: Mapping[str, Sequence[int]]) -> Survey:
         """Have a driver ask these ports, and lay the roles of x-brokerlab over its answer. Raises NotReadyError and
         UnsupportedError."""
         running = self.now()

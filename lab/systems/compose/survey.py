@@ -28,10 +28,10 @@ from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command
 from lab.plan.plan import BROKER, HELPER
 from lab.show import progress_display
-from lab.systems.compose.drivers.interface import Driver, NotReadyError, UnsupportedError
+from lab.systems.compose.drivers.interface import ComposeDriver, NotReadyError, UnsupportedError
 from lab.systems.compose.findings import Findings, cached_findings, remember
 from lab.systems.compose.needed_services import is_excluded, is_job, is_needed, is_tool, starts_server
-from lab.systems.compose.own_system import drivers_of
+from lab.systems.compose.own_system import compose_drivers_of
 from lab.systems.compose.passwords import masked
 from lab.systems.compose.project import TO_IGNORE, Project, read_project
 from lab.systems.compose.running_services import RunningServices
@@ -81,7 +81,7 @@ class Surveyor:
         self._project = project
         self._order = order
         self._services = services
-        self._drivers = {driver.name: driver for driver in drivers_of(project)}
+        self._drivers = {driver.name: driver for driver in compose_drivers_of(project)}
         self._ports: dict[str, set[int]] = {}  # the recognized ones of each service
         self._driver_names: dict[str, str] = {}  # of the driver that has recognized each service
         self._began = self._changed = self._recognized = self._measured = time.monotonic()
@@ -221,7 +221,7 @@ class Surveyor:
         commands = (service.argv, *(running[name].commands if name in running else ()))
         return any(starts_server(command, [*self._drivers.values()]) for command in commands)
 
-    def _chosen_driver(self) -> Driver:
+    def _chosen_driver(self) -> ComposeDriver:
         """Return the driver that has recognized the most services. Raises NotReadyError and UnsupportedError."""
         if not (counts := Counter(self._driver_names.values()).most_common()):
             raise NotReadyError(

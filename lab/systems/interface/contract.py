@@ -234,7 +234,7 @@ class Changes(Protocol):
     """The ability to start a node with another version or other settings than the cluster began with."""
 
     def use(self, node: str, plan: Plan) -> None:
-        """Let `System.prepare` take the node's version and settings from this result of `Product.changed`."""
+        """Let `System.prepare` take the node's version and settings from this result of `Driver.changed`."""
         ...
 
     def version_of(self, node: str) -> str:
@@ -524,7 +524,7 @@ class System(Protocol):
         ...
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
-        """Return what `Product.claims` does, completed by what the started cluster has shown. ``replicas`` has the
+        """Return what `Driver.claims` does, completed by what the started cluster has shown. ``replicas`` has the
         nodes that hold each group."""
         ...
 

@@ -8,7 +8,7 @@ from lab.systems.interface.plan_settings import setting_tables
 
 
 def programs_in_settings(plan: Plan, pattern: str) -> list[str]:
-    """Return a phrase for `Product.foreign_programs` for each setting of a plan or of its rolls whose name contains the
+    """Return a phrase for `Driver.foreign_programs` for each setting of a plan or of its rolls whose name contains the
     pattern, in any letter case."""
     names = [name for table in setting_tables(plan).values() for name in _names(table)]
     names += [name for _, change in changes_of(plan) for name in change.settings]

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from lab.plan.plan import Plan
 from lab.plan.topology import Topology
 from lab.systems.interface.changes import later_plans
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.setting_values import resolved
@@ -15,7 +15,7 @@ lazy from lab.systems.rocketmq.node_calls import RocketMQNodes
 
 def weakest_plan(plan: Plan) -> Plan:
     """Return the plan with those of the releases and settings of its rolls with which SEND_OK promises least."""
-    later = later_plans(plan, product_of(plan).changed)
+    later = later_plans(plan, driver_of(plan).changed)
     weakest = min([plan, *later], key=lambda stage: claims_of(stage).strength) if later else plan
     return plan if weakest is plan else replace(weakest, fault=plan.fault, nemesis=plan.nemesis)
 

@@ -19,10 +19,10 @@ from lab.plan.settings.declared import Scope
 from lab.plan.synonyms import nearest
 from lab.plan.topology import Topology, topology_of
 from lab.plan.workload_needs import need_mistakes
+from lab.systems.driver import NEEDS_OWN_NODES
 from lab.systems.interface.plan_settings import setting_tables
 from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.interface.topic_changes import step_refusal
-from lab.systems.product import NEEDS_OWN_NODES
 from lab.systems.system_files.mode_plans import mode_mistakes, with_mode_defaults
 from nemesis.catalogue import CatalogueError, kind_of, parse, without_pattern
 from nemesis.targets import WORDS

@@ -14,7 +14,7 @@ from lab.plan.planfile import value_text
 from lab.plan.system_names import OWN_NODES
 from lab.recording.rundir import LATEST
 from lab.systems.interface.modes import mode_named, mode_refusal
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.system_files.shipped_classes import check_shipped
 from lab.systems.system_files.system_file import shipped_file
 
@@ -145,10 +145,10 @@ def plan_for(plan: Path, system: str, mode: str = "") -> str:
     PlanError for a mode that the system lacks."""
     if system == OWN_NODES:
         return new_plan(shlex.quote(str(plan)), plan.stem)
-    if (download := product_named(system).download()) is None:
+    if (download := driver_named(system).download()) is None:
         cluster = f"system = {value_text(os.path.relpath(system, plan.parent))}  # relative to this file"
     else:
-        modes = product_named(system).modes()
+        modes = driver_named(system).modes()
         mode = mode or (DLEDGER if system == ROCKETMQ else "")
         if words := mode_refusal(modes, mode, "", system):
             raise PlanError(words)

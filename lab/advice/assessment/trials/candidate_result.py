@@ -25,7 +25,7 @@ from lab.batch.suite import TableRuns
 from lab.plan.plan import Plan
 from lab.plan.settings.assignments import role_and_key
 from lab.plan.settings.restart_hazards import restart_warning
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 SKIPPED: Final = "Not run with the advice; --thorough runs it."
 
@@ -35,7 +35,7 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
     its own results, and the findings of the audit."""
     baseline = candidate.baseline
     plan = baseline.plan
-    product = product_of(plan)
+    driver = driver_of(plan)
     rows = [_baseline_row(candidate, cell, runs) for cell in candidate.cells(baseline)]
 
     steps = [_tried_step(candidate, goal, rows, runs) for goal in candidate.advice.steps]
@@ -50,12 +50,12 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
         configuration=candidate.configuration,
         name=candidate.name,
         system=plan.cluster.system,
-        server_system=product.server_system(plan),
+        server_system=driver.server_system(plan),
         title=_system_title(plan),
-        version=product.version(plan),
+        version=driver.version(plan),
         upgrade_to=candidate.upgrade_to,
         mode=plan.cluster.mode or "",
-        is_deprecated=product.is_deprecated(plan),
+        is_deprecated=driver.is_deprecated(plan),
         shape=", ".join(filter(None, (plan.cluster.mode, baseline.checked.topology.size_text()))),
         replicas=baseline.claims.replicas,
         groups=max(1, len(plan.cluster.nodes)),
@@ -75,7 +75,7 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
         known_defects=known_defects_of([candidate.as_given]),
         compared_modes=modes,
         added_by_modes={mode: added_defects(plan, Remedy(topology={MODE: mode})) for mode in modes},
-        mode_choice=advisor_named(product.server_system(plan)).mode_choice,
+        mode_choice=advisor_named(driver.server_system(plan)).mode_choice,
     )
     return candidate.audited.add_findings(result)
 
@@ -223,7 +223,7 @@ def _setting_locations(candidate: CandidateRuns, key: str) -> tuple[Location, ..
 def _compared_modes(baseline: Variant) -> tuple[str, ...]:
     """Return the names of the modes (topologies of the system) that are worth comparing: that of the user's cluster,
     and then those that it could move to. Return none if no such move is known."""
-    present = product_of(baseline.plan).mode(baseline.plan)
+    present = driver_of(baseline.plan).mode(baseline.plan)
     others = [remedy.topology[MODE] for remedy in baseline.claims.outlook.alternatives if MODE in remedy.topology]
     return tuple(dict.fromkeys((present.name, *others))) if present and others else ()
 
@@ -231,8 +231,8 @@ def _compared_modes(baseline: Variant) -> tuple[str, ...]:
 def _system_title(plan: Plan) -> str:
     """Return what people call the system of a plan, such as "Kafka". A system that is defined in a Python file, and has
     no title there, gets the name of that file."""
-    product = product_of(plan)
-    system_file = product.system_file(plan)
+    driver = driver_of(plan)
+    system_file = driver.system_file(plan)
     if system_file is None:
-        return product.title(plan)
+        return driver.title(plan)
     return system_file.title or os.path.basename(plan.cluster.system)

@@ -43,7 +43,7 @@ from lab.stages.checking.machine import refuse_lacking
 from lab.stages.checking.upgrade import first_version
 from lab.stages.results.outcome import Outcome
 from lab.stages.results.spread import Spread
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
 SAMPLE_SEED: Final = SEED + 100
@@ -121,7 +121,7 @@ class CandidateRuns:
     @cached_property
     def _programs_digest(self) -> str:
         """A digest of the server programs, so that a resumed assessment takes over no run of another build."""
-        return product_of(self.baseline.plan).programs_digest(self.baseline.plan)
+        return driver_of(self.baseline.plan).programs_digest(self.baseline.plan)
 
     def cells(self, variant: Variant) -> list[EventCell]:
         """Return a cell for each selected event on the cluster `variant`. A cell pairs an event with one set of

@@ -17,7 +17,7 @@ from lab.plan.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import REFUSAL, Outcome
 from lab.stages.starting.start_logs import refusal_in
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,5 +49,5 @@ class Examination:
         examined = outcome.examined | {CALM_SENDS: latency_before_faults(verdict)}
         cluster = plan.get("cluster", {})
         if NO_FAILOVER in cluster.get("node_values", ()):
-            examined[REFUSAL] = refusal_in(folder.nodes, product_named(cluster["system"]).refusal_lines.at_failover)
+            examined[REFUSAL] = refusal_in(folder.nodes, driver_named(cluster["system"]).refusal_lines.at_failover)
         return replace(outcome, examined=examined)

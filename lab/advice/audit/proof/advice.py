@@ -21,7 +21,7 @@ from lab.plan.planfile import build_plan
 from lab.plan.settings.assignments import role_and_key
 from lab.plan.settings.resolved import Resolved
 from lab.stages.checking.remedied import lacking_changes, with_changes
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 EVENT_BY_NAME: Final = {event.name: event for event in EVENTS}
 
@@ -40,7 +40,7 @@ class _PlannedCluster:
     @cached_property
     def values(self) -> Resolved:
         """The settings in force, with the defaults of the plan's release."""
-        return product_of(self.plan).resolved_settings(self.plan)
+        return driver_of(self.plan).resolved_settings(self.plan)
 
     @cached_property
     def claims(self) -> Claims:

@@ -16,7 +16,7 @@ from lab.advice.brokers.rocketmq.own_advisor import RocketMQAdvisor
 from lab.advice.brokers.rocketmq.rules import own_rules
 from lab.advice.findings.rule import Rule
 from lab.plan.plan import AS_JAVA, DLEDGER, Plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 DEPRECATED: Final = (
     "Apache has deprecated DLedger for brokers in 5.5.1. Neither it nor controllers have passed the lab's tests."
@@ -57,7 +57,7 @@ class ApacheAdvisor(RocketMQAdvisor):
             AS_JAVA_CLIENT.format(poll=f"{plan.load.route_poll.s:g} s") if plan.load.only_polls_routes else OWN_CLIENT
         )
         applies = {
-            DEPRECATED: product_of(plan).is_deprecated(plan),
+            DEPRECATED: driver_of(plan).is_deprecated(plan),
             NO_FSYNC: plan.cluster.mode == DLEDGER,
             of_client: plan.load.client == "python",
         }

@@ -9,7 +9,7 @@ from lab.advice.advisors import Advisor
 from lab.advice.brokers.rocketmq.loss_bounds import outlook_of
 from lab.plan.plan import LIBRARY, Plan
 from lab.plan.settings.resolved import Resolved
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.producer_settings import usual_producers
 
 POP_BUSY_SHARE: Final = 0.9
@@ -33,7 +33,7 @@ class RocketMQAdvisor(Advisor):
         return {"consume": "push", "handling": "0ms"}
 
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
-        claims = product_of(plan).claims_without_server(plan, values)
+        claims = driver_of(plan).claims_without_server(plan, values)
         return replace(claims, outlook=outlook_of(plan, values, claims))
 
 

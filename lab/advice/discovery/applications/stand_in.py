@@ -14,7 +14,7 @@ from lab.advice.formats import spring
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.formats.text_files import UNWRAPPED, Place, TextFile, unwrapped_file
 from lab.stages.checking.options import RunOptions, parse_properties
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 _ASSUMED: Final = Place("an assumed cluster", UNWRAPPED)
 
@@ -64,7 +64,7 @@ def stand_in_files(cluster: FoundCluster, options: RunOptions) -> list[TextFile]
         return []
     if not all(map(reader.is_client, reader.recognized(cluster.beside))):
         return []
-    declared = product_named(cluster.system).declared_settings()
+    declared = driver_named(cluster.system).declared_settings()
     if any(declared.scope_of(key) is not Scope.CLIENT for key in parse_properties(options.settings)):
         return []
     return [unwrapped_file(name, _ASSUMED, [(text, _ASSUMED)]) for name, text in reader.signs.sound_servers.items()]

@@ -4,7 +4,7 @@ import os
 from dataclasses import dataclass
 
 from lab.stages.checking.options import RunOptions, apply_options
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,7 +21,7 @@ def build_named(system: str, text: str) -> Build:
     Raises PlanError and SetupError.
     """
     version = _version_as_in_plans(system, text)
-    downloader = product_named(system).download()  # fetches nothing yet
+    downloader = driver_named(system).download()  # fetches nothing yet
     is_built_by_user = downloader is not None and bool(downloader.checksum(version))  # empty for a published release
     return Build(version, is_own=is_built_by_user)
 

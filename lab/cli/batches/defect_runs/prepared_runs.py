@@ -24,7 +24,7 @@ from lab.stages.checking.options import RunOptions
 from lab.systems.fetching import fetch_missing
 from lab.systems.interface.changes import changes_of
 from lab.systems.interface.known_losses import KnownLoss
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,10 +89,10 @@ def prepared_run(arguments: str, *, saves_cpu: bool, replacement: Replacement | 
         plan = plan_of_tables(*_tables_of(arguments, replacement))
     except PlanError:  # `PreparedRun.plan` raises it again, so that the other defects still get their runs
         return PreparedRun(arguments, _digest(arguments), replacement=replacement)
-    product = product_of(plan)
-    has_timer_slack = saves_cpu and product.timer_slack is not None and plan.cluster.timer_slack is None
+    driver = driver_of(plan)
+    has_timer_slack = saves_cpu and driver.timer_slack is not None and plan.cluster.timer_slack is None
     without_description = write_plan(msgspec.structs.replace(plan, text=""))
-    fingerprint = _digest(f"{has_timer_slack} {product.version(plan)} {without_description}")
+    fingerprint = _digest(f"{has_timer_slack} {driver.version(plan)} {without_description}")
     return PreparedRun(arguments, fingerprint, has_timer_slack, replacement)
 
 

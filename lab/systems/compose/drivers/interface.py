@@ -1,8 +1,8 @@
-"""What a driver is: the knowledge of one product that the lab needs to test it in a user's containers.
+"""What a compose driver is: the knowledge of one product that the lab needs to test it in a user's containers.
 
-The lab starts a compose file once to survey it. It offers each listening port to `Driver.recognize`, and hands what was
-recognized to `Driver.survey`. From the resulting `Survey`, which is plain data, `Driver.system` makes a system like
-that of a system file, without ``program``.
+The lab starts a compose file once to survey it. It offers each listening port to `ComposeDriver.recognize`, and hands
+what was recognized to `ComposeDriver.survey`. From the resulting `Survey`, which is plain data, `ComposeDriver.system`
+makes a system like that of a system file, without ``program``.
 """
 
 from abc import ABC, abstractmethod
@@ -46,7 +46,7 @@ class UnsupportedError(Exception):
     """The product was recognized, but cannot be tested as it is set up. The message says why, and what to do."""
 
 
-class Driver(ABC):
+class ComposeDriver(ABC):
     """One product. An instance has no state. `recognize` and `survey` block, each for a few seconds at most."""
 
     name: str  # as x-brokerlab names it: "nats"

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from lab.plan.settings.declared import Scope
 from lab.systems.compose.drivers.definitions import all_of, listed, mounted_texts, sentence, shown_path
-from lab.systems.compose.drivers.interface import Driver, Survey
+from lab.systems.compose.drivers.interface import ComposeDriver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
@@ -18,7 +18,7 @@ lazy from lab.systems.kafka.compose.system import KafkaInContainers
 OWN_VARIABLE: Final = re.compile(r"(KAFKA_(?:CFG_)?)(?:\w*LISTENERS|NODE_ID|BROKER_ID|PROCESS_ROLES|ZOOKEEPER_CONNECT)")
 
 
-class KafkaDriver(Driver):
+class KafkaComposeDriver(ComposeDriver):
     """ZooKeeper alone is not recognized, since other products use it, too. The brokers tell where theirs is."""
 
     name = "kafka"
@@ -26,22 +26,23 @@ class KafkaDriver(Driver):
     programs = r"(kafka|zookeeper)-server-start(\.sh)?|zkServer\.sh|(confluent|kafka)/docker/run"
 
     def recognize(self, running: RunningService, port: int) -> bool:
-        """See `Driver`. A listener with TLS counts if Kafka runs there, so that the survey can explain its refusal."""
+        """See `ComposeDriver`. A listener with TLS counts if Kafka runs there, so that the survey can explain its
+        refusal."""
         answer = first_answer(running.address, port, API_VERSIONS)
         if answer.startswith(TLS_ALERT):
             return any("kafka.Kafka" in command for command in running.commands)
         return len(answer) > 14 and answer[:2] == bytes(2) and answer[4:10] == b"\0\0\0\1\0\0"
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return survey(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return KafkaInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
-        """See `Driver`. Controllers get the line, too, because they create topics and elect leaders."""
+        """See `ComposeDriver`. Controllers get the line, too, because they create topics and elect leaders."""
         if DECLARED.scope_of(key) is not Scope.SERVER:
             return ""
         if DECLARED[key].feature:
@@ -63,8 +64,8 @@ class KafkaDriver(Driver):
         return sentence([*steps, *(f"{step} the environment of {listed(group)}" for step, group in groups.items())])
 
     def passwords(self, service: Service) -> set[str]:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return {login.password for login in logins(service)} - {""}
 
 
-DRIVER: Final = KafkaDriver()
+COMPOSE_DRIVER: Final = KafkaComposeDriver()

@@ -89,7 +89,7 @@ def access(service: Service, port: int, login: str) -> dict[str, Any]:
 
 
 def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-    """See `Driver.survey`. Of several clusters, the one with the most brokers is tested."""
+    """See `ComposeDriver.survey`. Of several clusters, the one with the most brokers is tested."""
     require_twins(recognized, running)
     left_out = proxies(recognized, running, PROGRAM)
     forwarders = tuple(left_out)

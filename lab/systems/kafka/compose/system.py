@@ -22,7 +22,7 @@ from lab.systems.system_files.api import REPLICA, Node, Promise, Role, Settings
 
 
 class KafkaInContainers(shipped.System):
-    """The system that `KafkaDriver.system` returns."""
+    """The system that `KafkaComposeDriver.system` returns."""
 
     message_files = "**/*-[0-9]*/[0-9]*.log"
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from checkers.text.formatting import joined, many
 from lab.systems.compose.drivers.definitions import PASSWORD_HINT, all_of, listed, sentence, shown_path
-from lab.systems.compose.drivers.interface import Driver, Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.interface import ComposeDriver, Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.drivers.probing import PROBE_S, command_of, proxies, require_twins
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.interface.versions import version_numbers
@@ -28,7 +28,7 @@ STREAM_SETTINGS: Final = {name: DECLARED[f"topic.{name}"].default for name in ("
 """Beside the number of replicas, the lab's stream takes these from a stream of the user. Here are their defaults."""
 
 
-class NatsDriver(Driver):
+class NatsComposeDriver(ComposeDriver):
     """Needs only the client port. The monitoring port, where it is open, also tells the settings and Raft's terms."""
 
     name = "nats"
@@ -36,11 +36,12 @@ class NatsDriver(Driver):
     programs = PROGRAM
 
     def recognize(self, running: RunningService, port: int) -> bool:
-        """See `Driver`. The ports for routes, gateways and leaf nodes greet, too, but do not tell `client_ip`."""
+        """See `ComposeDriver`. The ports for routes, gateways and leaf nodes greet, too, but do not tell
+        `client_ip`."""
         return "client_ip" in greeting(running.address, port)
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         require_twins(recognized, running)
         left_out = proxies(recognized, running, PROGRAM)
         forwarders = tuple(left_out)
@@ -76,11 +77,12 @@ class NatsDriver(Driver):
         )  # fmt: skip
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return NatsInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
-        """See `Driver`. The server has neither an option nor a variable for most settings, so they need a file."""
+        """See `ComposeDriver`. The server has neither an option nor a variable for most settings, so they need a
+        file."""
         if key.startswith(("topic.", "client.")):
             return ""
         name = DECLARED.name_of(key).removeprefix("jetstream.")
@@ -114,7 +116,7 @@ class NatsDriver(Driver):
         return sentence(steps)
 
     def passwords(self, service: Service) -> set[str]:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return {login.password for login in logins(service)} - {""}
 
 
@@ -209,4 +211,4 @@ def _stream_settings(
     return {"topic.num_replicas": str(replicas)}, remark
 
 
-DRIVER: Final = NatsDriver()
+COMPOSE_DRIVER: Final = NatsComposeDriver()

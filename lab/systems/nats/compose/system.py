@@ -19,7 +19,7 @@ HEARD_NS: Final = 3 * 10**9
 
 
 class NatsInContainers(shipped.System):
-    """The system that `NatsDriver.system` returns."""
+    """The system that `NatsComposeDriver.system` returns."""
 
     message_files = "**/jetstream/*/streams/**/*.blk"
     hands_over_at_exit = False  # a container gets the stop signal that its service names

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from lab.systems.compose.drivers.definitions import listed
-from lab.systems.compose.drivers.interface import Driver, Survey
+from lab.systems.compose.drivers.interface import ComposeDriver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq.compose.definitions import cookies, port_mapper, written_accounts
@@ -12,7 +12,7 @@ lazy from lab.systems.rabbitmq.compose.survey import survey_of
 lazy from lab.systems.rabbitmq.compose.system import System
 
 
-class RabbitMQDriver(Driver):
+class RabbitMQComposeDriver(ComposeDriver):
     """Its survey and its system need the library aio-pika."""
 
     name = "rabbitmq"
@@ -20,20 +20,20 @@ class RabbitMQDriver(Driver):
     programs = "rabbitmq-server"
 
     def recognize(self, running: RunningService, port: int) -> bool:
-        """See `Driver`. A proxy in front of the nodes answers AMQP too, but has no port mapper of Erlang."""
+        """See `ComposeDriver`. A proxy in front of the nodes answers AMQP too, but has no port mapper of Erlang."""
         is_erlang = port_mapper(running.service) in running.ports
         return is_erlang and first_answer(running.address, port, b"AMQP\x09\x09\x09\x09").startswith(b"AMQP")
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return survey_of(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return System(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         if key.startswith(("topic.", "client.")):
             return ""
         return (
@@ -41,8 +41,8 @@ class RabbitMQDriver(Driver):
         )
 
     def passwords(self, service: Service) -> set[str]:
-        """See `Driver`. The cookie gives all rights on a node."""
+        """See `ComposeDriver`. The cookie gives all rights on a node."""
         return {*cookies(service, service.text_of), *(account.password for account in written_accounts(service))}
 
 
-DRIVER: Final = RabbitMQDriver()
+COMPOSE_DRIVER: Final = RabbitMQComposeDriver()

@@ -48,7 +48,7 @@ Flat = fun(Policy) -> maps:merge(rabbit_data_coercion:to_map(proplists:get_value
 
 
 def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-    """See `Driver.survey`."""
+    """See `ComposeDriver.survey`."""
     nodes = {name: one for name, one in running.items() if name in recognized}
     for name, one in running.items():
         is_server = any(_SERVER.search(" ".join(words)) for words in one.commands)

@@ -75,7 +75,7 @@ class Found:
 
 
 async def survey_of(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-    """See `Driver.survey`."""
+    """See `ComposeDriver.survey`."""
     try:
         async with calls_with(first_access_key(one.service for one in running.values()), SURVEY_S) as calls:
             names = [name for name in running if name in recognized]

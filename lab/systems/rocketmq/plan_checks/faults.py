@@ -7,8 +7,8 @@ from lab.errors import PlanError
 from lab.plan.fault_tables import spec_of
 from lab.plan.plan import CONTROLLER, COPIED, DLEDGER, GRPC, PINNED, RECONFIGURE, ROCKETMQ, Plan
 from lab.plan.topology import groups_of_faults
+from lab.systems.driver import NEEDS_OWN_NODES
 from lab.systems.interface.topic_changes import refused_steps, step_refusal
-from lab.systems.product import NEEDS_OWN_NODES
 from lab.systems.rocketmq.setting_values import settings_of
 from nemesis.catalogue import FaultSpec, effects_of
 from nemesis.effects import Effect, Need

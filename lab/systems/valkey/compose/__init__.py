@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from lab.plan.settings.declared import Scope
 from lab.systems.compose.drivers.definitions import all_of, listed, sentence, shown_path
-from lab.systems.compose.drivers.interface import Driver, Survey
+from lab.systems.compose.drivers.interface import ComposeDriver, Survey
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.valkey.compose.passwords import logins
@@ -15,7 +15,7 @@ lazy from lab.systems.valkey.compose.survey import survey
 lazy from lab.systems.valkey.compose.system import ValkeyInContainers
 
 
-class ValkeyDriver(Driver):
+class ValkeyComposeDriver(ComposeDriver):
     """Any server may become the master, so the promise follows from the weakest settings among them."""
 
     name = "valkey"
@@ -23,20 +23,21 @@ class ValkeyDriver(Driver):
     programs = r"(valkey|redis|keydb)-(server|sentinel)"
 
     def recognize(self, running: RunningService, port: int) -> bool:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         answer = first_answer(running.address, port, b"PING\r\n")
         return answer.startswith((b"+PONG", b"-NOAUTH", b"-NOPERM", b"-DENIED", b"-LOADING", b"-MASTERDOWN"))
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return survey(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return ValkeyInContainers(survey, services)
 
     def advice(self, survey: Survey, services: Mapping[str, Service], key: str, value: str) -> str:
-        """See `Driver`. An option overrules the configuration file, so a line in the file helps only without one."""
+        """See `ComposeDriver`. An option overrules the configuration file, so a line in the file helps only without
+        one."""
         if DECLARED.scope_of(key) is not Scope.SERVER:
             return ""
         if is_of_sentinel(name := DECLARED.name_of(key)):
@@ -62,8 +63,8 @@ class ValkeyDriver(Driver):
         return sentence([*steps, *(f"{step} of {listed(group)}" for step, group in groups.items())])
 
     def passwords(self, service: Service) -> set[str]:
-        """See `Driver`."""
+        """See `ComposeDriver`."""
         return {login.password for login in logins(service)} - {""}
 
 
-DRIVER: Final = ValkeyDriver()
+COMPOSE_DRIVER: Final = ValkeyComposeDriver()

@@ -47,7 +47,8 @@ class _Process:
 
 
 def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
-    """See `Driver.survey`. Of several masters, the one with Sentinels or else with the most replicas is tested."""
+    """See `ComposeDriver.survey`. Of several masters, the one with Sentinels or else with the most replicas is
+    tested."""
     require_twins(recognized, running)
     left_out = proxies(recognized, running, PROGRAM)
     forwarders = tuple(left_out)

@@ -27,7 +27,7 @@ SENTINELS_S: Final = 1.3  # for those of all, within the time that status() has
 
 
 class ValkeyInContainers(shipped.System):
-    """The system that `ValkeyDriver.system` returns."""
+    """The system that `ValkeyComposeDriver.system` returns."""
 
     message_files = "**/*.aof"
     hand_over = None  # type: ignore[assignment]  # Sentinels may know the containers by other addresses

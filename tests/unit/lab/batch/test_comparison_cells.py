@@ -19,7 +19,7 @@ from lab.plan.schedules.faults import fault_schedule
 from lab.plan.shipped_plans import find_plan
 from lab.stages.checking.drawn_groups import DRAWN_GROUPS
 from lab.stages.checking.options import RunOptions
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.settings import ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT, RETRIES_WEAK
 
 MODES = "--vary mode=master-slave,dledger"
@@ -93,8 +93,8 @@ def test_only_controllers_get_their_settings_and_only_pairs_an_operator():
 
 def test_the_further_cell_of_the_modes_has_the_whole_advice():
     *_, cell = cell_drafts(Path("which-mode"), RunOptions(system="rocketmq", client="java"), ())[0]
-    product = product_of(cell.plan)
-    claims = product.claims(cell.plan)
+    driver = driver_of(cell.plan)
+    claims = driver.claims(cell.plan)
     assert (cell.plan.cluster.nodes, claims.copies, claims.leader_synced) == ((2, 2), 2, True)
     assert {RETRIES_WEAK, ATTEMPT_TIMEOUT, AVOIDS_FAILED, CONNECT_TIMEOUT, "slaveReadEnable"} <= cell.keys
 

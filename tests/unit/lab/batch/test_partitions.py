@@ -34,7 +34,7 @@ from lab.show import Silent
 from lab.stages.results.last_screen import COLUMNS, ROWS
 from lab.stages.results.outcome import SURVIVAL, Check, Fault, Outcome
 from lab.stages.results.stored_comparisons import stored_comparisons
-from lab.systems.product import Product
+from lab.systems.driver import Driver
 from tests.unit.lab.advice.audit.clusters import consumer, edited
 
 COMPLETE = ["isolate-leader", "split-clients", "isolate-follower"]
@@ -197,7 +197,7 @@ def test_runs_of_other_server_programs_are_not_continued(table, monkeypatch, tmp
         raise KeyboardInterrupt
 
     def batch_with(programs):
-        monkeypatch.setattr(Product, "programs_digest", lambda *_: programs)
+        monkeypatch.setattr(Driver, "programs_digest", lambda *_: programs)
         lab_run(f"{table} --simulated --out {tmp_path / programs}")
         (file,) = (tmp_path / programs).glob("*.jsonl")
         return file.read_text()

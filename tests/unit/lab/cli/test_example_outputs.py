@@ -17,8 +17,8 @@ import pytest
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.systems.product import Review
-from lab.systems.rocketmq.apache.product import ApacheRocketMQ
+from lab.systems.driver import Review
+from lab.systems.rocketmq.apache.driver import ApacheRocketMQ
 from lab.systems.rocketmq.apache.release import Release
 from tests.unit.lab.advice.assessment.played_assessment import SURVIVED, losing
 

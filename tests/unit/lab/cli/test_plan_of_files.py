@@ -22,8 +22,8 @@ from lab.plan.shipped_plans import SHIPPED
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables, plan_to_show
 from lab.stages.checking.options import RunOptions
-from lab.systems.product import Review
-from lab.systems.registry import product_named, product_of
+from lab.systems.driver import Review
+from lab.systems.registry import driver_named, driver_of
 from lab.systems.rocketmq.apache.release import Release
 
 SYSTEMS = sorted(path.name for path in EXAMPLES.iterdir() if path.is_dir())
@@ -42,7 +42,7 @@ def as_if_fetched(tmp_path, monkeypatch):
     monkeypatch.setattr("lab.systems.system_files.programs.refused_faults", lambda file, plan: {})
     monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
     for system in SYSTEMS:
-        monkeypatch.setattr(type(product_named(system)), "installed_review", lambda self, plan: Review())
+        monkeypatch.setattr(type(driver_named(system)), "installed_review", lambda self, plan: Review())
 
 
 def lab(*arguments):
@@ -91,7 +91,7 @@ def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_f
     assessed, _ = baseline_variant(configuration, common_load([configuration]))
     of_event = assessed.event_plan(KILL_LEADER)
     checked = check_tables(*tables_of(PLAN, RunOptions()))
-    assert in_force(checked.settings) == in_force(product_of(of_event).resolved_settings(of_event))
+    assert in_force(checked.settings) == in_force(driver_of(of_event).resolved_settings(of_event))
     assert checked.topology == topology_of(of_event)
     assert checked.plan.drain == of_event.drain
     kill, *later = KILL_LEADER.steps(assessed.target)
@@ -129,7 +129,7 @@ def test_a_new_consumer_group_skips_nothing_as_in_the_assessment():
     consumer.write_text(consumer.read_text().replace("auto.offset.reset=earliest", ""))
     written()
     plan = plan_to_show(*tables_of(PLAN, RunOptions()))
-    assert product_of(plan).resolved_settings(plan)["auto.offset.reset"] == "earliest"
+    assert driver_of(plan).resolved_settings(plan)["auto.offset.reset"] == "earliest"
 
 
 @pytest.mark.slow

@@ -66,7 +66,7 @@ MODULES_OF_EVERY_RUN = (
     "lab.stages.results.judged_run",
     "lab.stages.tested_cluster.local_infrastructure",
     "lab.systems.fetching",
-    "lab.systems.rocketmq.built_in.own_product",
+    "lab.systems.rocketmq.built_in.own_driver",
     "lab.systems.rocketmq.clients.host_clients",
     "lab.systems.rocketmq.cluster",
 )

@@ -25,7 +25,7 @@ from lab.apps.programs.trial_result import Application, TrialResult
 from lab.cli.status_trial import combined, producer_alone
 from lab.cli.trial_plan import planned_trial
 from lab.stages.checking.options import RunOptions
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.unit.checkers.programs.recordings import fault, ns, produced, recording
 
 SYNC = ("brokerRole=SYNC_MASTER",)
@@ -46,7 +46,7 @@ def status_plan(options, event=None, **demands):
 def test_a_trial_without_weak_answers_is_followed_by_one_with_them(options, demands):
     second = status_plan(options, **demands)
     plan = checked_trial(second.tables, second.source, Application(("true",), "(.+)", "t"))[1]
-    assert product_of(plan).claims(plan).weak_answer_s
+    assert driver_of(plan).claims(plan).weak_answer_s
     assert [step.id for step in plan.fault] == [*FURTHER_FAILOVER, PRODUCER_CUT, PRODUCER_CRASH]
 
 

@@ -16,7 +16,7 @@ from lab.plan.topology import site_latencies, topology_of
 from lab.stages.checking.checked_plan import check_plan, plan_of_tables, refuse_mistakes
 from lab.stages.checking.options import RunOptions, apply_options
 from lab.stages.journaling.meta_event import expected_faults
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.plan_checks.properties import check_settings
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import settings_of, values_of
@@ -61,7 +61,7 @@ def test_every_plan_in_the_repository_is_possible(path: Path) -> None:
     """A plan file that ships is accepted, and its text form gives the same plan again."""
     built = build_plan(read_plan(path), str(path))
     refuse_mistakes(built)
-    review = product_of(built).settings_review(built)
+    review = driver_of(built).settings_review(built)
     for_apache = ["flushCommitLogTimed"] if built.name == "power-then-failover" else []  # it runs on both systems
     assert (list(review.mistakes), list(review.without_effect)) == ([], for_apache)
     assert build_plan(tomllib.loads(write_plan(built)), "stored") == built

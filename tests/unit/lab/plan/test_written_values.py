@@ -19,7 +19,7 @@ from lab.plan.schedules.search_plans import MAX_BYTES_PER_S, search_plan
 from lab.plan.schedules.situations.catalogue import SITUATIONS
 from lab.plan.schedules.situations.plans import situation_plan
 from lab.stages.checking.checked_plan import NOWHERE, check_tables, plan_of_tables
-from lab.systems import envelope_of, product_of
+from lab.systems import driver_of, envelope_of
 from lab.systems.rocketmq.built_in.variations import variant
 from lab.systems.system_files.templates import first_system_file
 
@@ -87,7 +87,7 @@ def with_other_workload(tables):
 def searched(tables):
     base = checked(tables).plan
     envelope = envelope_of(base)
-    signs = product_of(base).aging_signs(base)
+    signs = driver_of(base).aging_signs(base)
     yield from (search_plan(base, envelope, seed, signs) for seed in range(22))
     yield from (situation_plan(base, envelope, 1, [one]) for one in SITUATIONS if not one.refusal(envelope))
     yield crash_plan(base, envelope, 1, signs, "kill", ())

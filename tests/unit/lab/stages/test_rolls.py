@@ -22,7 +22,7 @@ from lab.stages.checking.checked_plan import check_plan
 from lab.stages.checking.options import RunOptions
 from lab.stages.draining.store_evidence import hits_stores
 from lab.stages.starting.start_logs import cause_since, log_sizes
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.compose.compose_file import image_name
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.system_files.changes import names_version
@@ -199,15 +199,15 @@ def test_a_missing_server_is_named_before_the_start(monkeypatch, tmp_path):
 @pytest.mark.parametrize(("first", "later"), [("SYNC_MASTER", "ASYNC_MASTER"), ("ASYNC_MASTER", "SYNC_MASTER")])
 def test_the_weaker_promise_counts_whenever_it_comes(first, later):
     plan = checked(f"roll,set=brokerRole={later}", master={"brokerRole": first})
-    assert product_of(plan).claims(plan).copies == 1
+    assert driver_of(plan).claims(plan).copies == 1
 
 
 def test_a_folder_in_a_roll_is_announced_as_foreign_code(tmp_path):
     (tmp_path / "nodes").mkdir()
     (tmp_path / "nodes/__main__.py").touch()
     plan = checked(f"roll,version={tmp_path}")
-    assert product_of(plan).foreign_programs(plan) == [f"the brokers and name servers in the folder {tmp_path}"]
-    assert not product_of(plan).foreign_programs(checked("roll"))
+    assert driver_of(plan).foreign_programs(plan) == [f"the brokers and name servers in the folder {tmp_path}"]
+    assert not driver_of(plan).foreign_programs(checked("roll"))
 
 
 def test_upgrade_to_makes_a_plan_that_goes_there_and_back():

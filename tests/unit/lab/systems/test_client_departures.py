@@ -7,7 +7,7 @@ import pytest
 from checkers.report.terminal import render_text
 from lab.errors import PlanError
 from lab.plan.planfile import build_plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.clients import departures as rocketmq
 from lab.systems.system_files.description import client_departures
 from tests.simulated import SMALL, simulate
@@ -21,7 +21,7 @@ def departures_of(system, load, client):
     if system == "rocketmq":
         departures = rocketmq.client_departures(plan)
     else:
-        departures = client_departures(product_of(plan).system_file(plan), plan)
+        departures = client_departures(driver_of(plan).system_file(plan), plan)
     return {departure.name: (departure.value, departure.default) for departure in departures}
 
 
@@ -60,7 +60,7 @@ def test_a_secret_is_masked(system, key):
 
 def test_a_file_that_returns_something_else_is_refused(monkeypatch):
     plan = build_plan({"cluster": {"system": "nats"}}, "plan")
-    file = product_of(plan).system_file(plan)
+    file = driver_of(plan).system_file(plan)
     monkeypatch.setattr(file.system, "client_departures", lambda settings, timeout_s: {"retries": 0})
     with pytest.raises(PlanError, match="client_departures"):
         client_departures(file, plan)

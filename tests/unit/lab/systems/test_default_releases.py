@@ -16,7 +16,7 @@ from lab.plan.system_names import ENTRIES, SHIPPED_SYSTEMS
 from lab.stages.checking.options import RunOptions
 from lab.systems.interface.changes import changes_of
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.system_files.templates import plan_for
 from lab.version import ROOT
 from tests.unit.lab.advice.audit.clusters import EXAMPLES, audit_of_folder
@@ -28,8 +28,8 @@ RELEASE = re.compile(r"(?<![\d.])\d+\.\d+\.\d+(?!\.?\d)")
 
 def release_that_runs(tables):
     plan = build_plan(tables, "plan")
-    product = product_named(plan.cluster.system)
-    return (product.with_versions(plan) if plan.cluster.has_system_file else plan).cluster.version
+    driver = driver_named(plan.cluster.system)
+    return (driver.with_versions(plan) if plan.cluster.has_system_file else plan).cluster.version
 
 
 @pytest.mark.parametrize(("system", "release"), DEFAULTS.items())
@@ -46,7 +46,7 @@ def test_all_commands_take_the_same_release(system, release, tmp_path):
         "audit": audit_of_folder(EXAMPLES / system).version,
     }
     assert taken == dict.fromkeys(taken, release)
-    assert product_named(system).declared_settings().version == version_numbers(release)
+    assert driver_named(system).declared_settings().version == version_numbers(release)
     assert release in ENTRIES[system].tested
 
 
@@ -70,7 +70,7 @@ def test_a_stored_plan_keeps_the_release_that_ran(system, named, release, tmp_pa
 
 @pytest.mark.parametrize("system", SHIPPED_SYSTEMS)
 def test_the_plan_of_a_known_loss_runs_a_release_that_has_shown_it(system):
-    for loss in product_named(system).known_losses():
+    for loss in driver_named(system).known_losses():
         if " " not in loss.run:  # else its options name the release
             plan = plan_of(Path(loss.run), RunOptions())
             releases = {plan.cluster.version, *(change.version for _, change in changes_of(plan))}
@@ -88,7 +88,7 @@ def test_only_an_audit_that_knows_no_version_names_the_defects_of_older_releases
 
 @pytest.mark.parametrize("system", DEFAULTS)
 def test_the_remedies_of_known_losses_name_only_releases_that_have_run(system):
-    for loss in product_named(system).known_losses():
+    for loss in driver_named(system).known_losses():
         advised = {remedy.version for remedy in loss.remedies} | {*RELEASE.findall(loss.procedure)}
         assert advised - {""} <= {*ENTRIES[system].tested}, loss.id
 
@@ -97,7 +97,7 @@ def test_the_remedies_of_known_losses_name_only_releases_that_have_run(system):
 @pytest.mark.parametrize("system", DEFAULTS)
 def test_no_audit_advises_a_release_that_has_not_run(system):
     tested = ENTRIES[system].tested
-    for mode in product_named(system).modes() or [None]:
+    for mode in driver_named(system).modes() or [None]:
         for version in (version for version in tested if not (mode and mode.version_refusal(version))):
             options = AuditOptions(system=system, version=version, mode=mode and mode.name)
             for finding in audit_source(None, options).findings:

@@ -19,7 +19,7 @@ from lab.stages.checking.options import RunOptions, apply_options, version_named
 from lab.systems.downloads.downloading import ToolFailed, cache_root, only_download, reporting_to
 from lab.systems.fetching import OFFLINE, fetch_missing, fetching, obtain_server, published_releases
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.apache.jvm_programs import java_program
 from lab.systems.rocketmq.apache.release import release_of
 from lab.systems.servers import server_folder
@@ -120,7 +120,7 @@ def test_a_plan_gets_exactly_its_java(programs, tmp_path, release, is_used):
     plan = build_plan({"cluster": {"system": "rocketmq", "version": "5.5.1", "java": 17}}, "plan")
     if not is_used:
         with pytest.raises(SetupError, match="set JAVA_HOME"):
-            product_of(plan).with_versions(plan)
+            driver_of(plan).with_versions(plan)
     with fetching(Silent()):
         fetch_missing(plan)
     fetched = conda.tool_folder("openjdk-17") / "bin/java"
@@ -228,7 +228,7 @@ def test_a_rebuilt_program_is_another_version(tmp_path):
 
 def versions_of(system, version):
     plan = build_plan({"cluster": {"system": system, "version": version}}, "plan")
-    return product_of(plan).with_versions(plan).versions
+    return driver_of(plan).with_versions(plan).versions
 
 
 def test_a_result_has_the_checksum_of_the_program_that_ran(tmp_path):

@@ -15,7 +15,7 @@ from lab.plan.plan import JAVA_CLIENT
 from lab.plan.planfile import build_plan
 from lab.plan.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS
 from lab.stages.checking.checked_plan import refuse_mistakes
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.rocketmq.apache import release
 from lab.systems.toolchains.java_releases import Release
 
@@ -25,7 +25,7 @@ ONLY_ROCKETMQ = {"lab/advice/audit/proof/failure_domains.py", "lab/cli/batches/s
 """The audit and the scenarios are for RocketMQ alone. They may tell our nodes from a release, and ask nothing else."""
 QUESTIONS = {"has_system_file", "names_compose_file", "names_file", "COMPOSE_SUFFIXES", "SYSTEM_FILE_SUFFIX"}
 LISTS = {"ENTRIES", "SHIPPED_SYSTEMS", "SERVERS", "ROCKETMQ", "OWN_NODES"}
-PRODUCT_CLASSES = {"FileProduct", "ShippedProduct", "UsersFile", "ComposeProduct", "RocketMQProduct", "OwnNodes",
+DRIVER_CLASSES = {"SystemFileDriver", "ShippedDriver", "UsersFile", "ComposeFileDriver", "RocketMQDriver", "OwnNodes",
                    "ApacheRocketMQ", "SystemOfFile", "SystemOfServices", "RocketMQ"}  # fmt: skip
 
 
@@ -43,7 +43,7 @@ def asks(node):
         return has_name or bool(names_in(node) & LISTS) or any(side.endswith("cluster.system") for side in sides)
     if isinstance(node, ast.Call):
         called = ast.unparse(node.func)
-        return called.endswith("system.endswith") or (called == "isinstance" and bool(names_in(node) & PRODUCT_CLASSES))
+        return called.endswith("system.endswith") or (called == "isinstance" and bool(names_in(node) & DRIVER_CLASSES))
     return False
 
 
@@ -90,9 +90,9 @@ def test_each_form_of_the_question_is_found(question):
 
 @pytest.mark.parametrize("name", [name for name in ENTRIES if name != OWN_NODES])
 def test_each_product_has_its_download_and_its_driver(name):
-    product = product_named(name)
-    assert product.download().default_version
-    assert product.driver() is None or product.driver().name == name
+    driver = driver_named(name)
+    assert driver.download().default_version
+    assert driver.compose_driver() is None or driver.compose_driver().name == name
     assert (ROOT / "lab" / "systems" / name / "system.py").is_file() == ENTRIES[name].has_system_file
 
 

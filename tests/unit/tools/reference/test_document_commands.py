@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from lab.cli.main import main
 from lab.plan.system_names import ENTRIES
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tests.transcripts import BLOCK, save_files
 from tests.unit.tools.reference.documents import PAGES, ROOT, TRANSLATIONS, typed
 
@@ -83,7 +83,7 @@ def test_the_commands_of_a_chapter_pass_as_dry_runs(page: Path, readers_folder):
 @pytest.mark.slow
 @pytest.mark.parametrize("system", ENTRIES)
 def test_the_commands_of_the_known_losses_pass_as_dry_runs(system, readers_folder):
-    losses = product_named(system).known_losses()
+    losses = driver_named(system).known_losses()
     runs = [*(loss.run for loss in losses), *(loss.control_run for loss in losses if loss.is_defect)]
     assert failures(f"lab run {arguments}" for arguments in runs if arguments) == []
 

@@ -31,7 +31,7 @@ from lab.show import Silent
 from lab.stages.results.outcome import RECOVERY, Check
 from lab.stages.results.spread import Difference, Spread
 from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss
-from lab.systems.system_files.product import UsersFile
+from lab.systems.system_files.driver import UsersFile
 from tests.unit.lab.advice.assessment.played_assessment import (
     FAULT,
     SERVED,
@@ -380,8 +380,8 @@ def test_only_a_known_loss_without_a_remedy_is_not_run_with_advice(
     runs, monkeypatch, known, cause, thorough, is_repeated
 ):
     loss = KnownLoss("It skips messages.", "full-disk", (), UNBOUNDED, events=("disk-full",), cause="skipped")
-    product = SimpleNamespace(known_losses=lambda: [replace(loss, **known)])
-    monkeypatch.setattr("lab.advice.events.exposures.product_named", lambda name: product)
+    driver = SimpleNamespace(known_losses=lambda: [replace(loss, **known)])
+    monkeypatch.setattr("lab.advice.events.exposures.driver_named", lambda name: driver)
     lost = replace(losing(9, {}), causes=(replace(Cause("skipped", "lost", 9), **cause),))
     runs.outcome_of = lambda plan: lost if plan.name == "disk-full" else in_sync_system(plan)
     assessment = assess(only="disk-full,isolate-leader", thorough=thorough)

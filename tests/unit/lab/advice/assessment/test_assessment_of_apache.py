@@ -14,8 +14,8 @@ from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.claimed_advice import stops_sends
 from lab.plan.duration import Duration
 from lab.stages.results.outcome import Outcome
-from lab.systems.product import Review
-from lab.systems.rocketmq.apache import product
+from lab.systems.driver import Review
+from lab.systems.rocketmq.apache import driver
 from lab.systems.rocketmq.apache.jvm_programs import compiler_options
 from lab.systems.rocketmq.apache.release import Release
 
@@ -23,7 +23,7 @@ from lab.systems.rocketmq.apache.release import Release
 @pytest.fixture
 def candidate(tmp_path, monkeypatch):
     """Make candidates without a release on this machine."""
-    monkeypatch.setattr(product.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
+    monkeypatch.setattr(driver.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
     monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
     def made(version="5.3.3", mode="dledger", upgrade_to=None, proxies=0, **tables):

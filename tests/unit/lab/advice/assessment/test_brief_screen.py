@@ -10,10 +10,10 @@ from lab.advice.assessment.rendering import render_text
 from lab.advice.assessment.result import Advice, AdviceStep, Exposure, Goal
 from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.patches.patch import Patch
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tests.assessments import FLUSH, LOSING, SAFE, UNSYNCED, assessment, candidate, cured, row_with
 
-(FULL_DISK,) = (loss for loss in product_named("rocketmq").known_losses() if loss.id == "full-disk")
+(FULL_DISK,) = (loss for loss in driver_named("rocketmq").known_losses() if loss.id == "full-disk")
 DEFECTS = (Exposure(FULL_DISK, ()),)
 WARNING = ManualStep(StepKind.PREREQUISITE, "A restart empties the store.")
 PATCH = Patch("To apply", Path("a.patch"), "git apply a.patch", (str(FLUSH),), steps=(WARNING,))

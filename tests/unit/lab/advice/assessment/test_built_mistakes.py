@@ -12,7 +12,7 @@ from lab.errors import SetupError
 from lab.plan.node_values import first_with_same_id, number_of
 from lab.stages.results.outcome import REFUSAL, Outcome
 from lab.stages.starting.start_logs import refusal_in, start_unless_refused
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tests.unit.lab.advice.assessment.sample_rows import EVENT, FAULT, SURVIVED
 
 LINE = "a logged “+sdown master”"
@@ -33,7 +33,7 @@ def test_an_added_node_has_its_own_id_and_the_last_password():
 
 def test_the_most_telling_line_is_quoted(tmp_path):
     nodes = logged(tmp_path, a="1:X # +sdown master lab\n", b="1:X # -failover-abort-no-good-slave master lab\n")
-    lines = product_named("valkey").refusal_lines
+    lines = driver_named("valkey").refusal_lines
     assert refusal_in(nodes, lines.at_failover) == "b logged “-failover-abort-no-good-slave master lab”"
     assert not refusal_in(nodes, lines.at_start)
 

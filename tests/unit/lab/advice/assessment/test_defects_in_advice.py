@@ -16,8 +16,8 @@ from lab.advice.assessment.trials.candidate_result import candidate_result
 from lab.advice.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.advice.brokers.rocketmq import mode_choice
 from lab.advice.config_parsing.configuration import Configuration
-from lab.systems.product import Review
-from lab.systems.registry import product_named
+from lab.systems.driver import Review
+from lab.systems.registry import driver_named
 from lab.systems.rocketmq.apache.release import Release
 from tests.assessments import assessment
 
@@ -29,7 +29,7 @@ ALL_IN_SYNC = {"allAckInSyncStateSet": "true", "minInSyncReplicas": "2"}
 @pytest.fixture
 def assessed(tmp_path, monkeypatch):
     """Return a function that makes a candidate without runs, and without a release on this machine."""
-    monkeypatch.setattr(type(product_named("rocketmq")), "installed_review", lambda self, plan: Review())
+    monkeypatch.setattr(type(driver_named("rocketmq")), "installed_review", lambda self, plan: Review())
     monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
     def candidate(mode, version="5.5.1", steps=None, upgrade_to=None, system="rocketmq"):

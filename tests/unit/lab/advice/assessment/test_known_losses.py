@@ -14,8 +14,8 @@ from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.exposures import exposures_of, unavoidable_loss
 from lab.plan.system_names import ENTRIES
 from lab.stages.results.outcome import Outcome
-from lab.systems.product import Review
-from lab.systems.registry import product_named
+from lab.systems.driver import Review
+from lab.systems.registry import driver_named
 from lab.systems.rocketmq.apache.release import Release
 
 UNCLEAN = "unclean.leader.election.enable"
@@ -28,7 +28,7 @@ def without_servers(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     monkeypatch.setattr("lab.systems.system_files.programs.refused_faults", lambda file, plan: {})
     for system in ("rocketmq", "kafka"):
-        monkeypatch.setattr(type(product_named(system)), "installed_review", lambda self, plan: Review())
+        monkeypatch.setattr(type(driver_named(system)), "installed_review", lambda self, plan: Review())
     monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
 
@@ -133,14 +133,14 @@ def test_no_setting_is_tried_against_a_named_defect_without_a_remedy(cause, matc
 
 
 def test_each_loss_was_seen_within_its_range_and_its_sound_version_is_outside():
-    for loss in (loss for name in ENTRIES for loss in product_named(name).known_losses()):
+    for loss in (loss for name in ENTRIES for loss in driver_named(name).known_losses()):
         assert all(version in loss.affects for version in loss.seen_in), loss
         assert not any(remedy.version in loss.affects for remedy in loss.remedies if remedy.version), loss
 
 
 @pytest.mark.parametrize("system", ENTRIES)
 def test_ids_are_unique_and_only_defects_break_promises(system):
-    losses = product_named(system).known_losses()
+    losses = driver_named(system).known_losses()
     assert len({loss.id for loss in losses}) == len(losses)
     assert [loss.id for loss in losses if loss.affects.is_by_design and loss.breaks] == []
 

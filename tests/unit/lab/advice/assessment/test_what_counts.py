@@ -15,7 +15,7 @@ from lab.advice.events.catalogue import EVENTS
 from lab.advice.events.row_evidence import Evidence, EvidenceKind
 from lab.errors import PlanError
 from lab.plan.plan_from_tables import plan_from_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.assessments import made_row, row_with
 from tests.unit.lab.advice.audit.applications import beside_cluster, pom
 from tests.unit.lab.advice.audit.clusters import edited
@@ -38,7 +38,7 @@ def assessed(folder, topic=None, rows=(PASSED,), accepted=(), settings=(), **opt
     (configuration,) = read_candidates([folder], None, None, settings, topic, **options)
     plan, _ = plan_from_tables(configuration.tables)
     candidate = Candidate(configuration=configuration, name="", system="", title="", version="", shape="", rows=rows)
-    return AuditedRows(configuration, product_of(plan).with_needs(plan), accepted).add_findings(candidate)
+    return AuditedRows(configuration, driver_of(plan).with_needs(plan), accepted).add_findings(candidate)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from lab.advice.audit.version_rules import is_broken_promise
 from lab.advice.events.added_defects import added_defects
 from lab.plan.planfile import build_plan
 from lab.systems.interface.known_losses import KnownLoss, Versions
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.rocketmq.availability import NO_AUTOMATIC_MODE
 from tests.unit.lab.advice.audit.clusters import EXAMPLES, audit_of_folder, edited, regressions
 
@@ -112,7 +112,7 @@ def test_the_advice_to_leave_dledger_leads_to_pairs_and_not_to_controllers(tmp_p
 
 @pytest.mark.slow
 def test_no_release_is_advised_that_only_trades_one_defect_for_another(monkeypatch):
-    nats = product_named("nats")
+    nats = driver_named("nats")
     kind = "known-defect-nats-catch-up"
     assert finding_of(audit_of_folder(EXAMPLES / "nats", "2.15.3"), kind).change == "version 2.14.10"
     losses = (*nats.known_losses(), KnownLoss("everything", "planted", ("2.14.1",), Versions("2.14", "2.14")))

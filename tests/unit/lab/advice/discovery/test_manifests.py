@@ -16,7 +16,7 @@ from lab.advice.events.catalogue import EVENTS
 from lab.errors import PlanError
 from lab.plan.planfile import build_plan
 from lab.plan.settings.deployment import Spread, Storage
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.unit.lab.advice.audit.clusters import regressions
 from tests.unit.lab.advice.discovery.manifests import (
     CLAIM,
@@ -109,7 +109,7 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
     plan = build_plan(configuration.tables, "test")
     assert plan.cluster.ephemeral == ({} if storage.outlives_pod else {"broker": 3})
     (restart,) = (event for event in EVENTS if event.name == "restart")
-    product = product_of(plan)
+    product = driver_of(plan)
     assert (
         restart.is_promised(advisor_of(plan).stated_claims(plan, product.resolved_settings(plan)))
         is storage.outlives_pod

@@ -13,8 +13,8 @@ from lab.advice.events.evidence import Gap
 from lab.advice.events.forecasts import forecast_of
 from lab.advice.events.returning_leader import OLD_MASTER_RETURNS, WITHOUT_PROCEDURE
 from lab.advice.findings.forecast import Loss
-from lab.systems.product import Review
-from lab.systems.rocketmq.apache import product
+from lab.systems.driver import Review
+from lab.systems.rocketmq.apache import driver
 from lab.systems.rocketmq.apache.release import Release
 from tests.unit.lab.advice.assessment.played_assessment import SURVIVED, assess, losing, runs  # noqa: F401
 from tests.unit.lab.advice.assessment.sample_rows import gap_of
@@ -27,7 +27,7 @@ SYNCHRONOUS = 'brokerRole = "SYNC_MASTER"\ninSyncReplicas = 2\n'
 @pytest.fixture
 def pair(runs, tmp_path, monkeypatch):  # noqa: F811
     """Write the plan of a pair of Apache's brokers, for which no release is needed."""
-    monkeypatch.setattr(product.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
+    monkeypatch.setattr(driver.ApacheRocketMQ, "installed_review", lambda self, plan: Review())
     monkeypatch.setattr("lab.systems.rocketmq.apache.release.release", lambda name, part: Release(name, tmp_path))
 
     def assessed(outcome_of, settings=SYNCHRONOUS, **options):

@@ -37,9 +37,9 @@ from lab.cli.trial_plan import planned_trial
 from lab.errors import PlanError
 from lab.plan.schedules.faults import fault_schedule
 from lab.stages.checking.options import RunOptions
+from lab.systems.driver import Review
 from lab.systems.interface.programs import ProgramGuide
-from lab.systems.product import Review
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from tests.unit.checkers.programs.recordings import consumed, fault, ns, produced, reading, recording
 
 SYNC = ("brokerRole=SYNC_MASTER",)
@@ -286,7 +286,7 @@ def test_the_removal_of_a_group_of_brokers_is_refused_with_an_option_that_works(
 def as_if_fetched(monkeypatch):
     monkeypatch.setattr("lab.systems.system_files.programs.refused_faults", lambda file, plan: {})
     for system in ("kafka", "rabbitmq"):
-        monkeypatch.setattr(type(product_named(system)), "installed_review", lambda self, plan: Review())
+        monkeypatch.setattr(type(driver_named(system)), "installed_review", lambda self, plan: Review())
 
 
 @pytest.mark.usefixtures("as_if_fetched")

@@ -10,7 +10,7 @@ from checkers.results.reasons import SentenceKind
 from lab.plan.plan import ClusterTable, Load, Plan
 from lab.plan.workload_catalogue import WORKLOADS
 from lab.plan.workload_needs import WORKLOAD, need_mistakes
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.simulated import SMALL, simulate
 
 ROOT = Path(__file__).parents[5]
@@ -80,7 +80,7 @@ def test_an_older_history_gets_the_traits_that_a_new_one_records(name):
 def test_a_workload_is_refused_if_the_client_lacks_one_of_its_needs(system, load, accepted):
     for name in RELEASED:
         plan = Plan(cluster=ClusterTable(system=system), load=Load(workload=name, **load))
-        places = [mistake.at for mistake in need_mistakes(plan, product_of(plan).unmet_needs(plan))]
+        places = [mistake.at for mistake in need_mistakes(plan, driver_of(plan).unmet_needs(plan))]
         assert places == ([] if name in accepted.split() else [WORKLOAD]), name
 
 

@@ -11,7 +11,7 @@ from lab.plan.schedules.operations import send_schedule
 from lab.plan.schedules.threads import Kind, threads_of
 from lab.plan.topology import topology_of
 from lab.plan.workload_catalogue import OF_PLAN, OVERLAPPING, SHARINGS, WORKLOADS
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.simulated import SMALL, simulate
 
 
@@ -50,7 +50,7 @@ def test_each_message_is_for_some_group_and_in_a_work_queue_for_one(name, filter
 )
 def test_a_system_gets_the_filters_and_the_sharing_that_it_allows(system, topic, filters, sharing):
     plan = build_plan({"cluster": {"system": system}, "topic": topic, "load": {"workload": "routing"}}, "the plan")
-    load = product_of(plan).with_possible_load(plan).load
+    load = driver_of(plan).with_possible_load(plan).load
     assert (load.consumes, load.filters, load.sharing) == (True, filters, sharing)
 
 

@@ -25,7 +25,7 @@ from lab.stages.checking.adaptive import outside_envelope
 from lab.stages.checking.checked_plan import check_plan
 from lab.stages.checking.checks import mistakes_of
 from lab.stages.operations.operator_actions import Operator
-from lab.systems import envelope_of, product_of
+from lab.systems import driver_of, envelope_of
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.system_files import programs
 from nemesis.catalogue import kind_of
@@ -49,7 +49,7 @@ def _without_servers(monkeypatch):
 def searched(tables, seeds):
     base = build_plan(tables, "test")
     envelope = envelope_of(base)
-    signs = product_of(base).aging_signs(base)
+    signs = driver_of(base).aging_signs(base)
     return [search_plan(base, envelope, seed, signs) for seed in seeds]
 
 

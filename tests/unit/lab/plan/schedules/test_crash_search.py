@@ -20,7 +20,7 @@ from lab.plan.schedules.target_choice import AimedFault, Aiming, ClusterState
 from lab.plan.schedules.tolerated_faults import Reach
 from lab.recording.file_operations import OperationCount
 from lab.stages.checking.checked_plan import check_plan
-from lab.systems import envelope_of, product_of
+from lab.systems import driver_of, envelope_of
 from nemesis.catalogue import parse
 from nemesis.fault import Action, Record, Verified
 from nemesis.timing.file_moments import FileCall, FileOperation
@@ -28,7 +28,7 @@ from tests.unit.lab.batch.played_search import played, search  # noqa: F401 - fi
 
 BASE = build_plan({"cluster": {"mode": "dledger", "replicas": 3}}, "the test's plan")
 ENVELOPE = envelope_of(BASE)
-PLAN = crash_plan(BASE, ENVELOPE, 3, product_of(BASE).aging_signs(BASE), "kill", ["broker sync:/a"])
+PLAN = crash_plan(BASE, ENVELOPE, 3, driver_of(BASE).aging_signs(BASE), "kill", ["broker sync:/a"])
 NODES = ("broker-a-0", "broker-a-1", "broker-a-2")
 STATE = ClusterState(NODES, NODES[0], frozenset(NODES[:1]), ("namesrv-1",), frozenset({*NODES, "namesrv-1"}))
 

@@ -9,7 +9,7 @@ from lab.plan.schedules.search_plans import search_plan
 from lab.plan.schedules.target_choice import Aim, FaultWord, Step
 from lab.plan.schedules.topic_changes import TopicChangeEpisodes
 from lab.stages.checking.checks import mistakes_of
-from lab.systems import envelope_of, product_of
+from lab.systems import driver_of, envelope_of
 from nemesis.catalogue import kind_of
 from tests.simulated import SMALL, simulate
 
@@ -31,7 +31,7 @@ def changes_in(episodes):
 def test_any_four_seeds_have_the_changes_that_the_system_has_in_a_plan_without_mistakes(system):
     base = build_plan({"cluster": {"mode": "dledger", "system": system}}, "test")
     envelope = envelope_of(base)
-    signs = product_of(base).aging_signs(base)
+    signs = driver_of(base).aging_signs(base)
     plans = [search_plan(base, envelope, seed, signs) for seed in range(8, 12)]
     (plan, *_) = (plan for plan in plans if "alter" in map(kind_of, plan.nemesis.faults))
     assert set(plan.nemesis.faults) & set(TOPIC_CHANGES) == {f"alter:{change}" for change in OF_ROCKETMQ}

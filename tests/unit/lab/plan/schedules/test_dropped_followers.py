@@ -5,7 +5,7 @@ import pytest
 from checkers.facts.observations import Observed, Status
 from lab.plan.planfile import build_plan
 from lab.stages.results.situations import lone_leader_times
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.claims import claims_of
 
 REPLICAS = frozenset("abc")
@@ -30,7 +30,7 @@ def test_a_silent_slave_stays_in_sync_until_its_connection_expires(written_ms, l
 )
 def test_a_run_says_that_it_does_not_wait_for_a_long_expiry(mode, expiry_ms, remarks):
     plan = build_plan({"cluster": {"mode": mode}, "broker": {"haHousekeepingInterval": expiry_ms}}, "test")
-    assert len([*product_of(plan).remarks(plan)]) == remarks
+    assert len([*driver_of(plan).remarks(plan)]) == remarks
 
 
 def answer(time, node, **keys):

@@ -8,7 +8,7 @@ import pytest
 
 from lab.plan.planfile import build_plan
 from lab.plan.schedules.tolerated_faults import Reach, envelope_for
-from lab.systems.registry import ENTRIES, product_of
+from lab.systems.registry import ENTRIES, driver_of
 from lab.systems.system_files import programs
 
 TABLE = """
@@ -117,7 +117,7 @@ def drawn(name, settings):
     tables = {} if settings == "defaults" else SETTINGS[name][settings]
     cluster = {"system": system, **({"mode": mode} if mode else {}), **tables.get("cluster", {})}
     plan = build_plan({**tables, "cluster": cluster}, "test")
-    envelope = envelope_for(product_of(plan).claims(plan))
+    envelope = envelope_for(driver_of(plan).claims(plan))
     return [WORDS[envelope.reach.get(kind)] + "*" * (kind in envelope.alone) for kind in HEAD[2:]]
 
 

@@ -12,7 +12,7 @@ from lab.advice.discovery.reading import read_configuration
 from lab.plan.planfile import tables_text
 from lab.plan.settings.assignments import Layer, slot_of
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
-from lab.systems.registry import product_named, product_of
+from lab.systems.registry import driver_named, driver_of
 
 
 def plans_with(setting, value, other, folder, *, tables, claims, files=()):
@@ -50,8 +50,8 @@ def _checked(way, source, options, setting, value, layer):
     assert shown.value == MASK if setting.secret else setting.is_same(shown.value, value), (way, shown)
     assert not setting.deciding or str(shown) in configuration_text(configuration), way
     plan = plan_of_tables(configuration.tables, NOWHERE)
-    assert product_of(plan).resolved_settings(plan).has(setting.name, value), way
-    return way, product_of(plan).with_roles(plan, NOWHERE)
+    assert driver_of(plan).resolved_settings(plan).has(setting.name, value), way
+    return way, driver_of(plan).with_roles(plan, NOWHERE)
 
 
 def _with_equal_claims(found, claims):
@@ -66,7 +66,7 @@ def _plan_text(tables, key, value):
     tables = deepcopy(tables)
     table, own_key = slot_of(key)
     if table == "broker":
-        table = product_named(tables["cluster"]["system"]).table_of_setting(key)
+        table = driver_named(tables["cluster"]["system"]).table_of_setting(key)
     tables.setdefault(table, {})[own_key] = value
     return tables_text(tables)
 

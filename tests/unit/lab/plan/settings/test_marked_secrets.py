@@ -12,7 +12,7 @@ from checkers.text import passwords
 from lab.plan.planfile import tables_text
 from lab.plan.settings.assignments import slot_of
 from lab.plan.system_names import SHIPPED_SYSTEMS
-from lab.systems.registry import product_named
+from lab.systems.registry import driver_named
 from lab.systems.system_files.system_file import loaded
 from tests.marked_secrets import MARK, SECRET, SERVER_SECRETS, cluster_table, marked_files, marked_lines
 from tests.simulated import SMALL
@@ -62,7 +62,7 @@ def secret_keys(system):
     if system == "mine.py":
         Path(system).write_text(Path(system).read_text() + DECLARATION)
         return ["licence", "client.serial-no", "client.serial_no"]
-    declared = [key for setting in product_named(system).declared_settings() if setting.secret for key in setting.keys]
+    declared = [key for setting in driver_named(system).declared_settings() if setting.secret for key in setting.keys]
     return list(dict.fromkeys([SERVER_SECRETS[system], *declared]))
 
 

@@ -19,7 +19,7 @@ from lab.stages.checking.checked_plan import NOWHERE, check_tables
 from lab.stages.checking.options import RunOptions
 from lab.stages.journaling.meta_event import meta_value
 from lab.stages.preview import checked_preview
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from nemesis.injectors.operator_injectors import Change
 from tests.unit.lab.file_clusters import checked, with_cluster
 
@@ -109,7 +109,7 @@ def test_each_role_gets_its_own_values_and_no_default_of_the_vendor(tmp_path):
     common = {"file": "store/log", "coding": "plain"}
     assert result.settings.table(Scope.SERVER, "server") == common | {"copies": "3", "threads": "2"}
     assert result.settings.table(Scope.SERVER, "keeper") == common | {"threads": "4"}
-    file = product_of(result.plan).system_file(result.plan)
+    file = driver_of(result.plan).system_file(result.plan)
     assert [file.settings(result.plan, role)["threads"] for role in ("server", "keeper")] == ["2", "4"]
 
 
@@ -121,8 +121,8 @@ def test_a_setting_that_no_node_would_get_is_refused(tmp_path, plan):
 
 def test_a_roll_replaces_every_spelling_for_every_role(tmp_path):
     plan = plan_with(tmp_path, "[client]\nacks = 2\n[role.server]\ncopies = 3").plan
-    product = product_of(plan)
-    rolled = product.resolved_settings(product.changed(plan, Change(settings={"acks": "1", "copies": "2"})))
+    driver = driver_of(plan)
+    rolled = driver.resolved_settings(driver.changed(plan, Change(settings={"acks": "1", "copies": "2"})))
     assert (rolled["acks"], rolled["copies"], list(rolled.shadowed())) == ("1", "2", [])
 
 

@@ -4,14 +4,14 @@ from dataclasses import asdict
 
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.system_files.programs import node_of
 from lab.systems.system_files.system_file import system_file_of
 
 
 def plan_of(tables):
     plan = plan_of_tables(tables, NOWHERE)
-    return product_of(plan).with_roles(plan, NOWHERE)
+    return driver_of(plan).with_roles(plan, NOWHERE)
 
 
 def configured_node(plan, folder, name="broker-a-0"):

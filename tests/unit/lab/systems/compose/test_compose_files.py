@@ -16,10 +16,10 @@ from lab.stages.checking.checked_plan import check_plan, check_tables
 from lab.stages.checking.options import RunOptions
 from lab.stages.foreign_programs import render_before_batch
 from lab.stages.preview import checked_preview
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.compose import project as reading
 from lab.systems.compose import system as running
-from lab.systems.compose.drivers import shipped_drivers
+from lab.systems.compose.drivers import shipped_compose_drivers
 from lab.systems.compose.drivers.definitions import mounted_texts
 from lab.systems.compose.drivers.interface import Member, Survey
 from lab.systems.compose.findings import Findings, cached_findings, remember
@@ -369,11 +369,11 @@ def checked(path, **options):
 
 def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
     plan = checked(surveyed).plan
-    product = product_of(plan)
+    driver = driver_of(plan)
     file = system_file_of(plan)
-    assert (product.server_system(plan), product.version(plan)) == (plan.cluster.system, "1.0")
+    assert (driver.server_system(plan), driver.version(plan)) == (plan.cluster.system, "1.0")
     monkeypatch.setattr(file, "findings", Findings("nats", {}, file.findings.survey, (), {}, {}))
-    assert product.server_system(plan) == "nats"
+    assert driver.server_system(plan) == "nats"
 
 
 def test_services_keep_their_names_and_the_user_is_told_what_they_are(surveyed):
@@ -436,7 +436,7 @@ def test_a_cluster_that_lacks_a_needed_service_is_not_the_users(write, service, 
     )
     remember(read_project(path), replace(findings, **{key: found[key] for key in found.keys() - of_survey}))
     plan = checked(path, nemesis=("kill:red",)).plan
-    differences = product_of(plan).claims(plan).differences
+    differences = driver_of(plan).claims(plan).differences
     assert differences[:1] == ([sentence] if sentence else [])
     assert not sentence or "x-brokerlab: {role: helper}" in differences[1]
 
@@ -456,7 +456,7 @@ def test_a_cluster_that_lacks_a_needed_service_is_not_the_users(write, service, 
 )
 def test_a_service_with_a_published_port_is_needed_if_it_belongs_to_a_product(name, image, command, is_part):
     service = Service(name, name, image, tuple(command.split()), published={1: 1})
-    assert is_needed(service, [*shipped_drivers().values()], {"ours"}) is is_part
+    assert is_needed(service, [*shipped_compose_drivers().values()], {"ours"}) is is_part
 
 
 def test_a_stored_plan_says_that_its_file_has_changed(surveyed):

@@ -9,7 +9,7 @@ import pytest
 
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
-from lab.systems.kafka.compose import DRIVER, survey
+from lab.systems.kafka.compose import COMPOSE_DRIVER, survey
 from lab.systems.kafka.protocol import compact
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
@@ -90,92 +90,98 @@ def brokers(ports, settings=COMBINED, published=None, environment=None, **told):
 
 
 def servers_of(survey, services):
-    return [access["server"] for access in DRIVER.system(survey, services).access_by_node.values()]
+    return [access["server"] for access in COMPOSE_DRIVER.system(survey, services).access_by_node.values()]
 
 
 def test_clients_use_the_outer_listener_only_if_all_brokers_publish_it(ports):
     outer = [f"127.0.0.1:{port}" for port in (9010, 9020, 9030)]
-    assert servers_of(*surveyed(DRIVER, *brokers(ports, published=NAMES.values()))) == outer
+    assert servers_of(*surveyed(COMPOSE_DRIVER, *brokers(ports, published=NAMES.values()))) == outer
     some = brokers(ports, published=["red"])
-    assert servers_of(*surveyed(DRIVER, *some)) == [f"{one.service.name}:{one.ports[0]}" for one in some]
+    assert servers_of(*surveyed(COMPOSE_DRIVER, *some)) == [f"{one.service.name}:{one.ports[0]}" for one in some]
     with pytest.raises(UnsupportedError, match="no client reaches them"):
-        surveyed(DRIVER, *(replace(one, ports=one.ports[1:]) for one in some))
+        surveyed(COMPOSE_DRIVER, *(replace(one, ports=one.ports[1:]) for one in some))
 
 
 def test_ids_and_settings_are_those_that_the_brokers_report(ports):
     reported = COMBINED | {"min.insync.replicas": "2", "log.flush.interval.messages": "1"}
-    survey, services = surveyed(DRIVER, *brokers(ports, reported, environment={"KAFKA_MIN_INSYNC_REPLICAS": "3"}))
+    survey, services = surveyed(
+        COMPOSE_DRIVER, *brokers(ports, reported, environment={"KAFKA_MIN_INSYNC_REPLICAS": "3"})
+    )
     assert {int(member.facts["id"]): name for name, member in survey.members.items()} == NAMES
-    promise = promise_of(DRIVER, survey, services)
+    promise = promise_of(COMPOSE_DRIVER, survey, services)
     assert (promise.copies, promise.synced, promise.needs) == (2, True, {"replica": 2, "broker": 2})
 
 
 @pytest.mark.slow
 def test_the_labs_topic_has_as_few_replicas_as_the_default_or_as_a_topic_of_the_user(ports):
     single = COMBINED | {"default.replication.factor": "1", "min.insync.replicas": "2"}
-    survey, services = surveyed(DRIVER, *brokers(ports, single))
-    promise = promise_of(DRIVER, survey, services)
+    survey, services = surveyed(COMPOSE_DRIVER, *brokers(ports, single))
+    promise = promise_of(COMPOSE_DRIVER, survey, services)
     assert (promise.copies, promise.to_copy["default.replication.factor"]) == (1, "3")
-    assert promise_of(DRIVER, survey, services, **{"topic.replicas": "3"}).copies == 2
-    survey, services = surveyed(DRIVER, *brokers(ports, single, topics={"orders": 3, "audit": 2, "_schemas": 1}))
-    assert (survey.settings["topic.replicas"], promise_of(DRIVER, survey, services).synced) == ("2", True)
+    assert promise_of(COMPOSE_DRIVER, survey, services, **{"topic.replicas": "3"}).copies == 2
+    survey, services = surveyed(
+        COMPOSE_DRIVER, *brokers(ports, single, topics={"orders": 3, "audit": 2, "_schemas": 1})
+    )
+    assert (survey.settings["topic.replicas"], promise_of(COMPOSE_DRIVER, survey, services).synced) == ("2", True)
 
 
 @pytest.mark.parametrize(("weakest", "synced", "successor"), [("plain", False, "in-sync"), ("unclean", True, "any")])
 def test_among_topics_with_as_many_replicas_the_weakest_counts(ports, weakest, synced, successor):
-    promise = promise_of(DRIVER, *surveyed(DRIVER, *brokers(ports, topics={"audit": 3, weakest: 3})))
+    promise = promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, *brokers(ports, topics={"audit": 3, weakest: 3})))
     assert (promise.synced, promise.successor) == (synced, successor)
 
 
 def test_replicas_are_not_read_if_the_brokers_compress_them_with_lz4(ports):
-    assert not promise_of(DRIVER, *surveyed(DRIVER, *brokers(ports))).why_no_replica
+    assert not promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, *brokers(ports))).why_no_replica
     compressing = brokers(ports, COMBINED | {"compression.type": "lz4"})
-    assert "compression.type=lz4" in promise_of(DRIVER, *surveyed(DRIVER, *compressing)).why_no_replica
+    assert "compression.type=lz4" in promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, *compressing)).why_no_replica
 
 
 def test_a_broker_that_the_others_know_is_waited_for(ports):
     with pytest.raises(NotReadyError, match=r"red knows the brokers \[10, 20, 30\]; \[10, 20\] answer"):
-        surveyed(DRIVER, *brokers(ports)[:2])
+        surveyed(COMPOSE_DRIVER, *brokers(ports)[:2])
 
 
 def test_controllers_are_waited_for_and_get_the_advice_too(ports):
     apart = {"process.roles": "broker", "controller.quorum.voters": "1@quorum:9093"}
     three = brokers(ports, apart, environment={"KAFKA_CFG_NODE_ID": "1"})
     with pytest.raises(NotReadyError, match="the controller quorum does not answer"):
-        surveyed(DRIVER, *three)
+        surveyed(COMPOSE_DRIVER, *three)
     given = {"KAFKA_NODE_ID": "1", "KAFKA_MIN_INSYNC_REPLICAS": "1"}
     survey, services = surveyed(
-        DRIVER, running(service("quorum", *JAVA, environment=given), ports.open(listener())), *three
+        COMPOSE_DRIVER, running(service("quorum", *JAVA, environment=given), ports.open(listener())), *three
     )
-    assert promise_of(DRIVER, survey, services).needs == {"replica": 1, "controller": 1}
-    assert DRIVER.advice(survey, services, "min.insync.replicas", "2") == (
+    assert promise_of(COMPOSE_DRIVER, survey, services).needs == {"replica": 1, "controller": 1}
+    assert COMPOSE_DRIVER.advice(survey, services, "min.insync.replicas", "2") == (
         'Change KAFKA_MIN_INSYNC_REPLICAS to `KAFKA_MIN_INSYNC_REPLICAS: "2"` in the environment of quorum; '
         'add `KAFKA_CFG_MIN_INSYNC_REPLICAS: "2"` to the environment of red, green and blue.'
     )
     assert (
-        DRIVER.advice(survey, services, "acks", "all") == DRIVER.advice(survey, services, "topic.replicas", "3") == ""
+        COMPOSE_DRIVER.advice(survey, services, "acks", "all")
+        == COMPOSE_DRIVER.advice(survey, services, "topic.replicas", "3")
+        == ""
     )
 
 
 def test_the_promise_follows_the_features_that_the_brokers_report(ports):
     upgraded = brokers(ports, COMBINED | {"min.insync.replicas": "2"}, eligible=0)
-    assert promise_of(DRIVER, *surveyed(DRIVER, *upgraded)).needs["replica"] == 3
+    assert promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, *upgraded)).needs["replica"] == 3
 
 
 def test_separate_controllers_tell_the_settings_that_they_decide(ports):
     apart = {"process.roles": "broker", "controller.quorum.voters": "1@quorum:9093", "min.insync.replicas": "2"}
     own = {"unclean.leader.election.enable": "true", "default.replication.factor": "3", "min.insync.replicas": "3"}
     controller = running(service("quorum", *JAVA), ports.open(listener(1, settings=own)))
-    promise = promise_of(DRIVER, *surveyed(DRIVER, controller, *brokers(ports, apart)))
+    promise = promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, controller, *brokers(ports, apart)))
     assert (promise.successor, promise.replicas, promise.copies) == ("any", 3, 2)
 
 
 def test_the_advice_names_the_file_of_brokers_that_have_no_variables(ports, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "server.properties").write_text("listeners=PLAINTEXT://:9092\n")
-    survey, _ = surveyed(DRIVER, *brokers(ports))
+    survey, _ = surveyed(COMPOSE_DRIVER, *brokers(ports))
     services = {name: service(name, mounts={"/config": tmp_path}) for name in NAMES.values()}
-    advice = DRIVER.advice(survey, services, "min.insync.replicas", "2")
+    advice = COMPOSE_DRIVER.advice(survey, services, "min.insync.replicas", "2")
     assert advice == "Add `min.insync.replicas=2` to the end of server.properties."
 
 
@@ -187,11 +193,11 @@ def test_zookeeper_is_found_where_the_brokers_say(ports):
         "inter.broker.protocol.version": "2.8-IV1",
         "min.insync.replicas": "2",
     }
-    survey, services = surveyed(DRIVER, zookeeper, *brokers(ports, old))
+    survey, services = surveyed(COMPOSE_DRIVER, zookeeper, *brokers(ports, old))
     assert (survey.product, survey.members["zoo"].role) == ("Kafka 2.8", "zookeeper")
     assert "`restart: on-failure`" in survey.remarks[-1]
     assert survey.settings["topic.replicas"] == "2", "such a version takes no sends with fewer"
-    assert promise_of(DRIVER, survey, services).needs == {"replica": 2, "zookeeper": 1}
+    assert promise_of(COMPOSE_DRIVER, survey, services).needs == {"replica": 2, "zookeeper": 1}
 
 
 @pytest.mark.parametrize(
@@ -202,12 +208,12 @@ def test_zookeeper_is_found_where_the_brokers_say(ports):
     ],
 )
 def test_the_password_is_found_and_is_not_in_the_survey(ports, environment):
-    survey, services = surveyed(DRIVER, *brokers(ports, environment=environment, password="s3cret"))
+    survey, services = surveyed(COMPOSE_DRIVER, *brokers(ports, environment=environment, password="s3cret"))
     assert "s3cret" not in repr(survey)
-    login = DRIVER.system(survey, services).access_by_node["red"]["login"]
+    login = COMPOSE_DRIVER.system(survey, services).access_by_node["red"]["login"]
     assert (login["sasl.mechanism"], login["sasl.username"], login["sasl.password"]) == ("PLAIN", "app", "s3cret")
     with pytest.raises(UnsupportedError, match="x-brokerlab"):
-        surveyed(DRIVER, *brokers(ports, environment=environment, password="elsewhere"))
+        surveyed(COMPOSE_DRIVER, *brokers(ports, environment=environment, password="elsewhere"))
 
 
 def test_scram_gives_the_proof_of_the_example_in_rfc_7677(monkeypatch):

@@ -6,10 +6,10 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.systems.kafka.driver import DRIVER
 from lab.systems.kafka.java import process
 from lab.systems.kafka.java.clients import JavaMember, JavaProducer
 from lab.systems.kafka.java.process import JavaClientError, JavaProcess, shared_process
-from lab.systems.kafka.product import PRODUCT
 from lab.systems.system_files.load_clients import clients
 from lab.systems.system_files.system_file import CallFailedError
 from tests.unit.lab.systems.kafka.samples import plan_with, promise, server  # noqa: F401 - a fixture
@@ -64,8 +64,8 @@ def test_advice_and_timers_follow_the_keys_of_one_side():
 
 
 def test_only_the_version_of_the_servers_can_be_had():
-    assert [*PRODUCT.mistakes(plan_with(load=JAVA))] == []
-    assert len([*PRODUCT.mistakes(plan_with(load=JAVA | {"client_version": "3.9.1"}))]) == 1
+    assert [*DRIVER.mistakes(plan_with(load=JAVA))] == []
+    assert len([*DRIVER.mistakes(plan_with(load=JAVA | {"client_version": "3.9.1"}))]) == 1
 
 
 @pytest.mark.slow
@@ -137,4 +137,4 @@ def test_a_commit_for_each_poll_confirms_no_single_message():
     ("client", "pauses"), [({}, True), ({"max.poll.records": 1}, False), ({"consumer.max.poll.records": 2}, False)]
 )
 def test_a_consumer_whose_polls_are_small_does_not_pause_after_each(client, pauses):
-    assert PRODUCT.has_costly_polls(plan_with(client=client, load=CONSUMING)) == pauses
+    assert DRIVER.has_costly_polls(plan_with(client=client, load=CONSUMING)) == pauses

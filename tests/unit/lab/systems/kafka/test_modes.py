@@ -13,7 +13,7 @@ from lab.errors import PlanError
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
 from lab.stages.checking.options import RunOptions, apply_options
 from lab.systems.kafka.voters import Voters, fencing_ms, voters_of
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from tests.unit.lab.advice.audit.clusters import audited, edited
 
 BROKER = "broker.id=1\nlog.dirs=/data\ndefault.replication.factor=3\nmin.insync.replicas=2\n"
@@ -65,7 +65,7 @@ def read(folder, files, **options):
 
 def values_of(tables):
     plan = plan_of_tables(tables, NOWHERE)
-    return product_of(plan).resolved_settings(plan)
+    return driver_of(plan).resolved_settings(plan)
 
 
 KAFKA_PODS = pods("kafka", 4, "bitnami/kafka:3.9", KAFKA_CFG_ZOOKEEPER_CONNECT="zk-headless")

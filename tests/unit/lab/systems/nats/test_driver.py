@@ -7,7 +7,7 @@ import pytest
 
 from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
-from lab.systems.nats.compose import DRIVER
+from lab.systems.nats.compose import COMPOSE_DRIVER
 from lab.systems.nats.compose.configuration import configuration, logins, sync_interval
 from lab.systems.nats.compose.system import status_from
 from lab.systems.system_files.api import NoSuchTopic
@@ -61,7 +61,7 @@ def test_only_client_ports_of_the_servers_of_one_cluster_make_members(ports):
     first = running(service("a", "nats-server", "-js"), ports.open(route_port), client)
     proxy = running(service("front", "haproxy"), ports.open(client_port("a")))
     others = [server(ports, "b"), server(ports, "core", jetstream=False), server(ports, "leaf", cluster="edge")]
-    survey, _ = surveyed(DRIVER, proxy, first, *others)
+    survey, _ = surveyed(COMPOSE_DRIVER, proxy, first, *others)
     assert (list(survey.members), survey.members["a"].port) == (["a", "b"], client)
     assert sorted(survey.left_out) == ["core", "front", "leaf"]
 
@@ -71,52 +71,54 @@ def test_one_server_that_does_not_sync_decides_the_promise_and_gets_the_advice(p
     (tmp_path / "safe.conf").write_text("jetstream { sync_interval: always }")
     (tmp_path / "lax.conf").write_text("jetstream {\n  # sync_interval: always\n store_dir: /d\n}")
     safe, lax = (server(ports, n, "-c", "/n.conf", mounts={"/n.conf": tmp_path / f"{n}.conf"}) for n in ("safe", "lax"))
-    assert promise_of(DRIVER, *surveyed(DRIVER, safe)).synced
-    survey, services = surveyed(DRIVER, safe, lax, server(ports, "bare", "-js"))
-    assert not promise_of(DRIVER, survey, services).synced
-    advice = DRIVER.advice(survey, services, "sync_interval", "always")
+    assert promise_of(COMPOSE_DRIVER, *surveyed(COMPOSE_DRIVER, safe)).synced
+    survey, services = surveyed(COMPOSE_DRIVER, safe, lax, server(ports, "bare", "-js"))
+    assert not promise_of(COMPOSE_DRIVER, survey, services).synced
+    advice = COMPOSE_DRIVER.advice(survey, services, "sync_interval", "always")
     assert advice.startswith("Add `sync_interval: always` to the block `jetstream` of lax.conf; write `jetstream")
     assert advice.endswith("to the command of bare.")
     (tmp_path / "lax.conf").write_text("port: 4222")
-    advice = DRIVER.advice(survey, services, "sync_interval", "always")
+    advice = COMPOSE_DRIVER.advice(survey, services, "sync_interval", "always")
     assert advice.startswith("Add `jetstream { sync_interval: always }` to the end of lax.conf;")
-    assert DRIVER.advice(survey, services, "topic.num_replicas", "3") == ""
+    assert COMPOSE_DRIVER.advice(survey, services, "topic.num_replicas", "3") == ""
 
 
 def test_the_monitoring_port_overrules_the_file(ports, tmp_path):
     (tmp_path / "n.conf").write_text("jetstream { sync_interval: always }")
     one = service("a", "nats-server", "--config=/n.conf", mounts={"/n.conf": tmp_path / "n.conf"})
     opened = ports.open(client_port("a")), ports.open(monitoring_port("a", sync_interval=30 * 10**9))
-    assert surveyed(DRIVER, running(one, *opened))[0].settings["sync_interval"] == "30s"
+    assert surveyed(COMPOSE_DRIVER, running(one, *opened))[0].settings["sync_interval"] == "30s"
 
 
 def test_the_labs_stream_is_like_the_weakest_of_the_user(ports):
     streams = [
         {"name": name, "storage": "file", "num_replicas": count} for name, count in (("A", 3), ("B", 2), ("KV_c", 1))
     ]
-    survey, _ = surveyed(DRIVER, *(server(ports, name, streams=streams) for name in "abc"))
+    survey, _ = surveyed(COMPOSE_DRIVER, *(server(ports, name, streams=streams) for name in "abc"))
     assert survey.settings["topic.num_replicas"] == "2"
-    assert surveyed(DRIVER, *(server(ports, name) for name in "abc"))[0].settings["topic.num_replicas"] == "3"
+    assert surveyed(COMPOSE_DRIVER, *(server(ports, name) for name in "abc"))[0].settings["topic.num_replicas"] == "3"
 
 
 def test_a_stream_that_is_written_in_the_background_is_the_weaker_one(ports):
     first = {"name": "A", "storage": "file", "num_replicas": 1}
-    survey, _ = surveyed(DRIVER, server(ports, "a", streams=[first, first | {"name": "B", "persist_mode": "async"}]))
+    survey, _ = surveyed(
+        COMPOSE_DRIVER, server(ports, "a", streams=[first, first | {"name": "B", "persist_mode": "async"}])
+    )
     assert survey.settings["topic.persist_mode"] == "async"
 
 
 def test_the_advice_keeps_a_configuration_that_is_in_the_image(ports, tmp_path):
     (tmp_path / "n.conf").write_text("jetstream { sync_interval: 5s }")
     one = running(service("a", "nats-server", "-c", "/n.conf", image_root=tmp_path), ports.open(client_port("a")))
-    advice = DRIVER.advice(*surveyed(DRIVER, one), "sync_interval", "always")
+    advice = COMPOSE_DRIVER.advice(*surveyed(COMPOSE_DRIVER, one), "sync_interval", "always")
     assert advice == "Change `sync_interval` to `sync_interval: always` in the file /n.conf of a."
 
 
 def test_the_password_is_found_and_is_not_in_the_survey(ports):
-    survey, services = surveyed(DRIVER, server(ports, "a", "--user", "app", "--pass=s3cret", password="s3cret"))
+    survey, services = surveyed(COMPOSE_DRIVER, server(ports, "a", "--user", "app", "--pass=s3cret", password="s3cret"))
     assert "s3cret" not in repr(survey)
-    assert DRIVER.system(survey, services).access_by_node["a"]["login"] == {"user": "app", "password": "s3cret"}
-    assert DRIVER.passwords(services["a"]) == {"s3cret"}
+    assert COMPOSE_DRIVER.system(survey, services).access_by_node["a"]["login"] == {"user": "app", "password": "s3cret"}
+    assert COMPOSE_DRIVER.passwords(services["a"]) == {"s3cret"}
 
 
 @pytest.mark.parametrize(
@@ -130,12 +132,12 @@ def test_the_password_is_found_and_is_not_in_the_survey(ports):
 )
 def test_a_server_that_cannot_be_tested_says_why(ports, told, error, message):
     with pytest.raises(error, match=message):
-        surveyed(DRIVER, server(ports, "a", **told))
+        surveyed(COMPOSE_DRIVER, server(ports, "a", **told))
 
 
 def test_a_server_that_is_still_starting_is_waited_for(ports):
     with pytest.raises(NotReadyError, match="late does not answer"):
-        surveyed(DRIVER, server(ports, "a"), running(service("late", "nats-server")))
+        surveyed(COMPOSE_DRIVER, server(ports, "a"), running(service("late", "nats-server")))
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ from aio_pika.exceptions import ProbableAuthenticationError
 from lab.systems.compose.drivers.interface import NotReadyError
 from lab.systems.compose.services import RunningService, Service, Volume
 from lab.systems.rabbitmq import erlang
-from lab.systems.rabbitmq.compose import DRIVER
+from lab.systems.rabbitmq.compose import COMPOSE_DRIVER
 from lab.systems.rabbitmq.compose.definitions import accounts, cookies
 from lab.systems.system_files.api import Node, Settings
 
@@ -54,10 +54,10 @@ class Cluster:
         return AsyncMock()
 
     def survey(self):
-        return DRIVER.survey(dict.fromkeys(NAMES, (5672,)), self.running)
+        return COMPOSE_DRIVER.survey(dict.fromkeys(NAMES, (5672,)), self.running)
 
     def system(self):
-        return DRIVER.system(self.survey(), {name: one.service for name, one in self.running.items()})
+        return COMPOSE_DRIVER.system(self.survey(), {name: one.service for name, one in self.running.items()})
 
 
 @pytest.fixture
@@ -108,7 +108,7 @@ def test_a_mirrored_queue_is_not_taken_for_a_classic_one(cluster):
 
 def test_the_survey_has_no_password_and_the_system_finds_them_again(cluster):
     assert not any(secret in repr(cluster.survey()) for secret in ("biscuit", "p@ss"))
-    assert DRIVER.passwords(cluster.running["one"].service) == {"biscuit", "p@ss/word"}
+    assert COMPOSE_DRIVER.passwords(cluster.running["one"].service) == {"biscuit", "p@ss/word"}
     system = cluster.system()
     node = Node("two", "two", Path(), Path(), {}, Settings())
     assert system.url(node) == "amqp://me:p%40ss%2Fword@two:5672/shop"
@@ -140,7 +140,7 @@ def test_an_unknown_password_is_asked_for(cluster):
 
 
 def test_a_proxy_is_not_even_asked():
-    assert not DRIVER.recognize(RunningService(service(), "never asked", (5672, 15672)), 5672)
+    assert not COMPOSE_DRIVER.recognize(RunningService(service(), "never asked", (5672, 15672)), 5672)
 
 
 def test_accounts_and_cookies_are_found_where_files_have_them(tmp_path):

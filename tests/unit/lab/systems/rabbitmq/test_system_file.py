@@ -9,7 +9,7 @@ from lab.errors import PlanError, SetupError
 from lab.plan.planfile import build_plan
 from lab.systems.rabbitmq import download, empty_node, server
 from lab.systems.rabbitmq import system as rabbitmq
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.system_files.api import NeverComplete, NoSuchTopic, Status
 from lab.systems.system_files.programs import node_of, program_of
 from lab.systems.system_files.system_file import system_file_of
@@ -250,6 +250,6 @@ def test_the_claims_say_where_mnesia_delays_a_failover(version, rerouting_s, sta
     if version != libraries.parent.name:
         libraries.parent.with_name(version).symlink_to(libraries.parent)
     plan = plan_with(cluster={"version": version}, broker={"net_ticktime": 20})
-    claims = product_of(plan).claims(plan)
+    claims = driver_of(plan).claims(plan)
     assert claims.rerouting_s == rerouting_s
     assert claims.start_needs_last_node == start_needs_last_node

@@ -11,7 +11,7 @@ import pytest
 from lab.systems.rocketmq import apache, node_calls
 from lab.systems.rocketmq.apache.controller_mode import RocketMQWithControllers
 from lab.systems.rocketmq.apache.dledger_groups import RocketMQWithDLedger
-from lab.systems.rocketmq.apache.product import ApacheRocketMQ
+from lab.systems.rocketmq.apache.driver import ApacheRocketMQ
 from lab.systems.rocketmq.apache.system import RocketMQSystem
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 

@@ -9,7 +9,7 @@ from lab.advice.discovery.reading import read_configuration
 from lab.advice.events.catalogue import EVENTS
 from lab.plan.planfile import build_plan
 from lab.stages.checking.remedied import with_changes
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.rocketmq.producer_settings import ProducerSettings, producer_mistakes, producer_settings
 from lab.systems.rocketmq.read_back import declared_keys
 from lab.systems.rocketmq.setting_values import resolved
@@ -25,7 +25,7 @@ def apache(version="5.5.1", **cluster):
 
 def claims_of(tables):
     plan = build_plan(tables, "test")
-    return advisor_of(plan).stated_claims(plan, product_of(plan).resolved_settings(plan))
+    return advisor_of(plan).stated_claims(plan, driver_of(plan).resolved_settings(plan))
 
 
 @pytest.mark.parametrize(
@@ -87,7 +87,7 @@ def test_files_of_master_and_slave_move_to_another_mode(tmp_path, mode, brokers,
     plan = build_plan(read_configuration(tmp_path, system=None, version="5.5.1", mode=mode).tables, "test")
     assert (plan.cluster.mode, plan.cluster.replicas, plan.cluster.namesrvs) == (mode, brokers, name_servers)
     assert plan.broker["flushDiskType"] == "SYNC_FLUSH"
-    assert not [*product_of(plan).mistakes(plan)]
+    assert not [*driver_of(plan).mistakes(plan)]
 
 
 def test_no_broker_is_asked_for_a_setting_of_the_producers():

@@ -3,14 +3,14 @@
 import pytest
 
 from lab.plan.planfile import build_plan
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 
 OUTCOME_BATCH_MS = 3000
 
 
 def interval_of(system, workload, **broker):
     plan = build_plan({"cluster": {"system": system}, "load": {"workload": workload}, "broker": broker}, "")
-    return product_of(plan).with_needs(plan).broker.get("transactionCheckInterval")
+    return driver_of(plan).with_needs(plan).broker.get("transactionCheckInterval")
 
 
 @pytest.mark.parametrize(("system", "is_longer"), [("rocketmq", True), ("python", False)])

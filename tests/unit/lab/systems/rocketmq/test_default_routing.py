@@ -5,13 +5,13 @@ import pytest
 from lab.plan.mistakes import Source
 from lab.plan.planfile import build_plan, tables_to_check
 from lab.stages.preview import checked_preview
-from lab.systems import product_of
+from lab.systems import driver_of
 
 APACHE = {"cluster": {"system": "rocketmq", "version": "5.5.1"}}
 
 
 def routing_of(plan):
-    return product_of(plan).with_usual_routing(plan).load.routing
+    return driver_of(plan).with_usual_routing(plan).load.routing
 
 
 @pytest.mark.parametrize(
@@ -38,7 +38,7 @@ def test_the_routing_of_a_plan_and_of_its_tables(tables, routing):
 
 def test_an_experiment_keeps_pinned_sends_for_its_later_workloads_and_faults():
     plan = build_plan(APACHE, "the plan")
-    assert routing_of(product_of(plan).for_programs(plan)) == "pinned"
+    assert routing_of(driver_of(plan).for_programs(plan)) == "pinned"
 
 
 def test_a_dry_run_shows_the_routing_of_the_run():

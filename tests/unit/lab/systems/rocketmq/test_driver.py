@@ -11,7 +11,7 @@ import pytest
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
 from lab.systems.compose.services import RunningService, Service, Volume
 from lab.systems.rocketmq.apache import controller_port, raft_port
-from lab.systems.rocketmq.compose import DRIVER
+from lab.systems.rocketmq.compose import COMPOSE_DRIVER
 from lab.systems.rocketmq.compose.calls import Calls
 from lab.systems.rocketmq.compose.definitions import configuration_path
 from lab.systems.rocketmq.compose.guarantee import promise_of, weakest_settings, weakness_remarks
@@ -42,7 +42,7 @@ async def survey(services):
 
     async def is_ready():
         with contextlib.suppress(NotReadyError):
-            surveys.append(await asyncio.to_thread(DRIVER.survey, recognized, services))
+            surveys.append(await asyncio.to_thread(COMPOSE_DRIVER.survey, recognized, services))
         return bool(surveys)
 
     await until_true(is_ready, "the survey has succeeded")
@@ -59,7 +59,7 @@ def system_and_nodes(found, services):
         )
         for name in roles["broker"]
     }
-    return DRIVER.system(found, {name: one.service for name, one in services.items()}), nodes
+    return COMPOSE_DRIVER.system(found, {name: one.service for name, one in services.items()}), nodes
 
 
 async def create(system, node):
@@ -96,7 +96,7 @@ async def two_groups(folder):
 def test_a_cluster_is_surveyed_written_and_read(tmp_path):
     async def story():
         async with two_groups(tmp_path) as services:
-            assert await asyncio.to_thread(DRIVER.recognize, services["used"], services["used"].ports[0])
+            assert await asyncio.to_thread(COMPOSE_DRIVER.recognize, services["used"], services["used"].ports[0])
             found = await survey(services)
             roles = {name: member.role for name, member in found.members.items()}
             assert roles == {"used": "nameserver", "a": "broker", "a-s": "broker", "b": "broker"}
@@ -105,7 +105,7 @@ def test_a_cluster_is_surveyed_written_and_read(tmp_path):
             promise = system.promise(found.settings, 3)
             assert (promise.copies, promise.synced, promise.to_sync) == (1, False, {"flushDiskType": "SYNC_FLUSH"})
             definitions = {name: one.service for name, one in services.items()}
-            advice = DRIVER.advice(found, definitions, "flushDiskType", "SYNC_FLUSH")
+            advice = COMPOSE_DRIVER.advice(found, definitions, "flushDiskType", "SYNC_FLUSH")
             assert advice == "Set `flushDiskType=SYNC_FLUSH` in /project/a.conf and /project/a-s.conf."
 
             with pytest.raises(NoSuchTopic):
@@ -127,10 +127,10 @@ def test_a_cluster_is_surveyed_written_and_read(tmp_path):
             starting = replace(service_at("c", "none:0"), ports=(), commands=[BROKER_COMMAND])
             recognized = {name: one.ports for name, one in services.items()}
             with pytest.raises(NotReadyError, match="c runs RocketMQ, and does not answer yet"):
-                await asyncio.to_thread(DRIVER.survey, recognized, services | {"c": starting})
+                await asyncio.to_thread(COMPOSE_DRIVER.survey, recognized, services | {"c": starting})
             twice = {"again": services["a"].ports}
             with pytest.raises(UnsupportedError, match="a and again are all masters of broker-a"):
-                await asyncio.to_thread(DRIVER.survey, recognized | twice, services | {"again": services["a"]})
+                await asyncio.to_thread(COMPOSE_DRIVER.survey, recognized | twice, services | {"again": services["a"]})
 
     asyncio.run(story())
 
@@ -145,7 +145,7 @@ def test_the_access_key_comes_from_the_mounted_accounts_and_a_missing_one_is_ask
             mount = Volume("bind", str(tmp_path / "conf/plain_acl.yml"), "/opt/rocketmq/conf/plain_acl.yml")
             services["a"] = service_at("a", node.address, volumes=(mount,))
             found = await survey(services)
-            assert DRIVER.passwords(services["a"].service) == {"the-secret"}
+            assert COMPOSE_DRIVER.passwords(services["a"].service) == {"the-secret"}
             assert "the-secret" not in repr(found)
             system, nodes = system_and_nodes(found, services)
             await create(system, nodes["a"])
@@ -202,7 +202,7 @@ def test_the_file_of_a_broker_is_that_of_its_own_option(command, path):
 
 def test_a_broker_without_a_file_is_told_to_get_one():
     found = Survey("RocketMQ", {"b": Member("broker", 1, b"", {"configuration": ""})}, {})
-    advice = DRIVER.advice(found, {"b": Service("b", "b", "image")}, "flushDiskType", "SYNC_FLUSH")
+    advice = COMPOSE_DRIVER.advice(found, {"b": Service("b", "b", "image")}, "flushDiskType", "SYNC_FLUSH")
     assert advice.endswith("a new file, which you mount into b and name there with `-c FILE`.")
 
 
@@ -217,7 +217,9 @@ def status_of_first(monkeypatch, mode, answers):
     monkeypatch.setattr(Calls, "answer", answer)
     facts = {"mode": mode, "group": "g", "raft_group": "g", "raft_port": "40911"}
     members = {f"b{number}": Member("broker", 1, b"", facts | {"raft_id": f"n{number}"}) for number in range(2)}
-    system = DRIVER.system(Survey("RocketMQ", members, {}), {name: Service(name, name, "image") for name in members})
+    system = COMPOSE_DRIVER.system(
+        Survey("RocketMQ", members, {}), {name: Service(name, name, "image") for name in members}
+    )
     node = Node("b0", "at-0", Path(), Path(), {"b0": "at-0", "b1": "at-1"}, Settings())
     (status,) = asyncio.run(system.status(node, "orders"))
     return status.leader, status.term, status.position

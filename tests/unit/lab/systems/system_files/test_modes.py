@@ -6,7 +6,7 @@ import pytest
 
 from lab.errors import PlanError
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.system_files.shipped_classes import system_in_mode
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport
@@ -47,7 +47,7 @@ def test_a_mode_brings_its_roles_claims_and_version(checked):
         (checked("kill:chief/leader", mode="kept"), (["keeper", "chief"], "1.5", 2, 7)),
         (checked(), ([], "", 1, 5)),
     ):
-        claims = product_of(one.plan).claims(one.plan)
+        claims = driver_of(one.plan).claims(one.plan)
         assert (one.topology.further_roles, one.plan.cluster.version, claims.copies, claims.election_s) == expected
 
 
@@ -68,7 +68,7 @@ def test_what_a_mode_lacks_is_refused(checked, keys, words):
 def test_a_subclass_keeps_its_changes_in_an_inherited_mode(checked):
     plan = checked().plan
 
-    class Mine(type(product_of(plan).system_file(plan).system)):
+    class Mine(type(driver_of(plan).system_file(plan).system)):
         start_s = 99
 
     system = system_in_mode(Mine(), "kept")

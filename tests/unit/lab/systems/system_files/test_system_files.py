@@ -34,7 +34,7 @@ from lab.stages.draining.store_evidence import holds
 from lab.stages.journaling.run_recording import with_copied_system_file
 from lab.stages.results.settings import stored_plan
 from lab.systems.interface.contract import View
-from lab.systems.registry import product_of
+from lab.systems.registry import driver_of
 from lab.systems.servers import server_folder, server_named
 from lab.systems.system_files.adapter import SystemOfFile
 from lab.systems.system_files.api import NotStored
@@ -510,5 +510,5 @@ def test_advice_may_name_a_declared_setting_that_no_plan_gives(tmp_path, options
     example = manual.partition("## Settings that depend on")[2].partition("```python")[2].partition("```")[0]
     example = example.replace("class System:", "class System(System):\n    settings = {}")
     plan = checked(tmp_path, "class Client:", f"{example}\nclass Client:", **options).plan
-    claims = product_of(plan).claims(plan)
+    claims = driver_of(plan).claims(plan)
     assert (claims.synced, claims.to_sync.settings) == (not advice, advice)

@@ -6,7 +6,7 @@ import pytest
 
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
 from lab.systems.system_files.api import Node, Settings
-from lab.systems.valkey.compose import DRIVER
+from lab.systems.valkey.compose import COMPOSE_DRIVER
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed
 
 SAFE = {"appendonly": "yes", "appendfsync": "always"}
@@ -70,24 +70,26 @@ def test_sentinels_that_watch_an_address_of_an_earlier_start_stop_the_lab(ports,
     (tmp_path / "sentinel.conf").write_text("sentinel monitor main 172.21.0.2 6379 2\nsentinel known-replica main x 1")
     used = sentinel(ports, "s", "172.21.0.2", mounts={"/watch": tmp_path})
     with pytest.raises(UnsupportedError, match=r"s watches 172.21.0.2, .* stands in sentinel.conf. An earlier start"):
-        surveyed(DRIVER, server(ports, "a"), used)
+        surveyed(COMPOSE_DRIVER, server(ports, "a"), used)
 
 
 def test_the_watched_master_is_tested_and_a_cache_and_a_proxy_are_left_out(ports):
     proxy = running(service("front", "haproxy"), *server(ports, "a").ports)
     watched = server(ports, "a", names=("alias",)), server(ports, "b", follows="alias"), sentinel(ports, "s", "a")
-    survey, services = surveyed(DRIVER, server(ports, "cache"), proxy, *watched)
+    survey, services = surveyed(COMPOSE_DRIVER, server(ports, "cache"), proxy, *watched)
     assert {name: one.role for name, one in survey.members.items()} == {"a": "broker", "b": "broker", "s": "sentinel"}
     assert (survey.product, sorted(survey.left_out)) == ("Redis 7.2.4", ["cache", "front"])
     assert survey.forwarders == ("front",)
-    promise = promise_of(DRIVER, survey, services)
+    promise = promise_of(COMPOSE_DRIVER, survey, services)
     assert (promise.synced, promise.stall_s) == (True, 12)
 
 
 def test_without_sentinels_every_node_is_needed(ports):
-    survey, services = surveyed(DRIVER, server(ports, "a"), *(server(ports, name, follows="a") for name in "bc"))
-    assert DRIVER.system(survey, services).election_s is None
-    assert promise_of(DRIVER, survey, services).needs == {"replica": 3}
+    survey, services = surveyed(
+        COMPOSE_DRIVER, server(ports, "a"), *(server(ports, name, follows="a") for name in "bc")
+    )
+    assert COMPOSE_DRIVER.system(survey, services).election_s is None
+    assert promise_of(COMPOSE_DRIVER, survey, services).needs == {"replica": 3}
 
 
 def test_the_weakest_server_decides_and_each_gets_the_line_where_it_takes_effect(ports, tmp_path, monkeypatch):
@@ -95,21 +97,21 @@ def test_the_weakest_server_decides_and_each_gets_the_line_where_it_takes_effect
     lax = {"follows": "a", "config": SAFE | {"appendfsync": "everysec"}}
     in_file = {"mounts": {"/r.conf": tmp_path / "redis.conf"}, "info": {"config_file": "/r.conf"}}
     survey, services = surveyed(
-        DRIVER, server(ports, "a"), server(ports, "b", **lax), server(ports, "c", **lax, **in_file),
+        COMPOSE_DRIVER, server(ports, "a"), server(ports, "b", **lax), server(ports, "c", **lax, **in_file),
         server(ports, "d", "--appendfsync", "everysec", **lax, **in_file),
     )  # fmt: skip
-    promise = promise_of(DRIVER, survey, services)
+    promise = promise_of(COMPOSE_DRIVER, survey, services)
     assert (promise.synced, promise.to_sync) == (False, {"appendfsync": "always"})
-    assert DRIVER.advice(survey, services, "appendfsync", "always") == (
+    assert COMPOSE_DRIVER.advice(survey, services, "appendfsync", "always") == (
         "Add `appendfsync always` to the end of redis.conf; add `--appendfsync always` to the command of b; "
         "change `--appendfsync` to `--appendfsync always` in the command of d."
     )
-    assert DRIVER.advice(survey, services, "wait", "1") == ""
+    assert COMPOSE_DRIVER.advice(survey, services, "wait", "1") == ""
 
 
 def test_a_server_that_hides_its_settings_promises_no_sync(ports):
-    survey, services = surveyed(DRIVER, server(ports, "a", config=None))
-    assert not promise_of(DRIVER, survey, services).synced
+    survey, services = surveyed(COMPOSE_DRIVER, server(ports, "a", config=None))
+    assert not promise_of(COMPOSE_DRIVER, survey, services).synced
     assert "CONFIG is disabled on a" in survey.remarks[0]
 
 
@@ -128,9 +130,9 @@ def test_a_server_that_hides_its_settings_promises_no_sync(ports):
 def test_the_password_is_found_and_is_not_in_the_survey(ports, tmp_path, argv, environment, file):
     (tmp_path / "file").write_text(file)
     one = server(ports, "a", *argv, password="two words", environment=environment, mounts={"/conf": tmp_path})
-    survey, services = surveyed(DRIVER, one)
+    survey, services = surveyed(COMPOSE_DRIVER, one)
     assert "two words" not in repr(survey)
-    assert DRIVER.system(survey, services).access_by_node["a"]["login"] == {"password": "two words"}
+    assert COMPOSE_DRIVER.system(survey, services).access_by_node["a"]["login"] == {"password": "two words"}
 
 
 @pytest.mark.parametrize(
@@ -143,14 +145,14 @@ def test_the_password_is_found_and_is_not_in_the_survey(ports, tmp_path, argv, e
 )
 def test_a_server_that_cannot_be_tested_says_why(ports, told, error, message):
     with pytest.raises(error, match=message):
-        surveyed(DRIVER, server(ports, "a", **told))
+        surveyed(COMPOSE_DRIVER, server(ports, "a", **told))
 
 
 @pytest.mark.parametrize(("named", "expected"), [("a", ("a", 4)), ("b", (None, 0))])
 def test_a_master_leads_only_if_the_newest_view_of_a_sentinel_names_it(ports, named, expected):
     sentinels = sentinel(ports, "old", "a", epoch=3), sentinel(ports, "new", named, epoch=4)
-    survey, services = surveyed(DRIVER, server(ports, "a"), server(ports, "b", follows="a"), *sentinels)
-    system = DRIVER.system(survey, services)
+    survey, services = surveyed(COMPOSE_DRIVER, server(ports, "a"), server(ports, "b", follows="a"), *sentinels)
+    system = COMPOSE_DRIVER.system(survey, services)
     roles = {"broker": dict.fromkeys("ab", "127.0.0.1"), "sentinel": dict.fromkeys(("old", "new"), "127.0.0.1")}
     node = Node(
         "a", "127.0.0.1", Path(), Path(), roles["broker"], Settings(), roles=roles, access=system.access_by_node["a"]

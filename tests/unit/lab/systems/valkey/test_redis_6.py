@@ -12,7 +12,7 @@ from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.resolved import Resolved
 from lab.stages.checking.checked_plan import check_plan
 from lab.stages.loading.store_aging import RolledFiles
-from lab.systems import product_of
+from lab.systems import driver_of
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import NeverComplete, NotStored
 from lab.systems.valkey.clients import Client, Consumer
@@ -101,7 +101,7 @@ def test_an_older_release_is_refused_with_its_plan(version):
 
 def test_its_append_only_file_has_rolled_when_it_is_replaced_and_not_when_it_grows(tmp_path):
     plan = plan_of("redis-6.2.6")
-    sign = product_of(plan).aging_signs(plan)[ROLLED_FILE]
+    sign = driver_of(plan).aging_signs(plan)[ROLLED_FILE]
     log = RolledFiles(sign.files, is_replaced=sign.is_replaced)
     file = tmp_path / "appendonly.aof"
     for content in (b"one", b"one, two"):

@@ -15,23 +15,23 @@ from lab.plan.plan import AS_JAVA, ROCKETMQ, Plan
 from lab.plan.planfile import with_routing_kept
 from lab.plan.settings.declared import Declarations
 from lab.plan.topology import property_text
+from lab.systems.driver import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.interface.changes import changes_of
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.modes import Mode
-from lab.systems.product import RELEASE_TIME_LIMIT, Choices, IdleFeature, Review
 from lab.systems.rocketmq.apache.download import ReleaseDownload
 from lab.systems.rocketmq.apache.election_delays import late_slaves, retaken_route
 from lab.systems.rocketmq.apache.jvm_programs import TIMER_WHEEL
 from lab.systems.rocketmq.apache.known_losses import KNOWN_LOSSES
 from lab.systems.rocketmq.apache.release import release_of
+from lab.systems.rocketmq.driver import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR, RocketMQDriver
 from lab.systems.rocketmq.plan_checks.faults import may_add_queues
 from lab.systems.rocketmq.producer_settings import can_choose_queues
-from lab.systems.rocketmq.product import BY_CONTROLLERS, BY_ELECTION, BY_OPERATOR, RocketMQProduct
 from lab.systems.rocketmq.settings import DECLARED
-lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.compose.drivers.interface import ComposeDriver
 lazy from lab.systems.downloads.class_archives import ClassArchive
 lazy from lab.systems.rocketmq.apache import property_keys
-lazy from lab.systems.rocketmq.compose import DRIVER
+lazy from lab.systems.rocketmq.compose import COMPOSE_DRIVER
 lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
 lazy from nemesis.injectors.operator_injectors import Change
 
@@ -48,7 +48,7 @@ CHECK_BACK_INTERVAL: Final = {"transactionCheckInterval": 4000}
 transactions for ever."""
 
 
-class ApacheRocketMQ(RocketMQProduct):
+class ApacheRocketMQ(RocketMQDriver):
     """A downloaded or unpacked release, whose classes tell which settings it has."""
 
     has_costly_start = True
@@ -64,8 +64,8 @@ class ApacheRocketMQ(RocketMQProduct):
     def download(self) -> ReleaseDownload:
         return ReleaseDownload()
 
-    def driver(self) -> Driver:
-        return DRIVER
+    def compose_driver(self) -> ComposeDriver:
+        return COMPOSE_DRIVER
 
     def known_losses(self) -> Sequence[KnownLoss]:
         return KNOWN_LOSSES
@@ -154,4 +154,4 @@ def _has_setting(plan: Plan, key: str) -> bool | None:
         return None
 
 
-PRODUCT: Final = ApacheRocketMQ()
+DRIVER: Final = ApacheRocketMQ()

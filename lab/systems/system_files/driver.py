@@ -1,4 +1,4 @@
-"""The product of every system that a system file describes."""
+"""The driver of every system that a system file describes."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
@@ -17,9 +17,9 @@ from lab.plan.plan import BROKER, DIGEST_KEY, Plan
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.resolved import Resolved
 from lab.plan.workload_catalogue import ClientNeed
+from lab.systems.driver import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Driver, Review
 from lab.systems.interface.modes import Mode, mode_chosen_by
 from lab.systems.interface.plan_settings import context_of, setting_tables
-from lab.systems.product import DEFAULT_FAULTS, RELEASE_TIME_LIMIT, Choices, Product, Review
 from lab.systems.system_files.mode_plans import mode_mistakes, remove_other_modes, with_mode_defaults
 from lab.systems.system_files.possible_routes import with_possible_routes
 from lab.systems.system_files.system_file import SystemFile
@@ -31,7 +31,7 @@ lazy from lab.plan.settings.assignments import Origins
 lazy from lab.plan.settings.declared import Declarations
 lazy from lab.plan.topology import Topology
 lazy from lab.recording.rundir import RunDir
-lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.compose.drivers.interface import ComposeDriver
 lazy from lab.systems.downloads.downloading import Download, Needed
 lazy from lab.systems.downloads.program_files import digest_of_programs
 lazy from lab.systems.interface.contract import System
@@ -53,7 +53,7 @@ lazy from lab.systems.system_files.system_file import digest_of, path_of, source
 lazy from nemesis.injectors.operator_injectors import Change
 
 
-class FileProduct(Product):
+class SystemFileDriver(Driver):
     """A system in the form of a system file, which is executed to answer."""
 
     takes_own_workloads = True
@@ -133,10 +133,10 @@ class FileProduct(Product):
         return SystemOfFile(plan, topology, folder, hosts)
 
 
-class ShippedProduct(FileProduct):
+class ShippedDriver(SystemFileDriver):
     """A system whose folder lab/systems/NAME has its file ``system.py``, a module ``download`` with an instance SERVER,
-    and perhaps ``settings`` with DECLARED, ``promise`` with ``stated_promise``, ``compose`` with DRIVER, ``modes`` with
-    MODES and ``known_losses`` with KNOWN_LOSSES."""
+    and perhaps ``settings`` with DECLARED, ``promise`` with ``stated_promise``, ``compose`` with COMPOSE_DRIVER,
+    ``modes`` with MODES and ``known_losses`` with KNOWN_LOSSES."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -187,9 +187,9 @@ class ShippedProduct(FileProduct):
         """Return how much a queue takes with these settings before it drops or refuses messages."""
         return Capacity()
 
-    def driver(self) -> Driver | None:
+    def compose_driver(self) -> ComposeDriver | None:
         package = f"lab.systems.{self._name}.compose"
-        return import_module(package).DRIVER if find_spec(package) else None
+        return import_module(package).COMPOSE_DRIVER if find_spec(package) else None
 
     def known_losses(self) -> Sequence[KnownLoss]:
         return module.KNOWN_LOSSES if (module := _shipped_module(self._name, "known_losses")) else ()
@@ -202,7 +202,7 @@ def _shipped_module(system: str, name: str) -> ModuleType | None:
     return import_module(module) if find_spec(module) else None
 
 
-class UsersFile(FileProduct):
+class UsersFile(SystemFileDriver):
     """A system file that a plan names by its path."""
 
     may_elect_unprompted = True
@@ -217,7 +217,7 @@ class UsersFile(FileProduct):
         return self.system_file(plan).source
 
 
-PRODUCT: Final = UsersFile()
+DRIVER: Final = UsersFile()
 
 
 # --- Asks a system file for the files that show the age of a store, and checks its answer.

@@ -1,14 +1,14 @@
-"""Valkey with Sentinel as a product."""
+"""The driver of Valkey with Sentinel."""
 
 from typing import Final
 
 from lab.plan.plan import Plan
+from lab.systems.driver import RefusalLines
 from lab.systems.interface.program_settings import programs_in_settings
-from lab.systems.product import RefusalLines
-from lab.systems.system_files.product import ShippedProduct
+from lab.systems.system_files.driver import ShippedDriver
 
 
-class Valkey(ShippedProduct):
+class Valkey(ShippedDriver):
     """A Sentinel that gets no votes logs only that the master is down."""
 
     keeps_messages_in_memory = True
@@ -21,4 +21,4 @@ class Valkey(ShippedProduct):
         return programs_in_settings(plan, "loadmodule|(notification|client-reconfig)-script")
 
 
-PRODUCT: Final = Valkey("valkey")
+DRIVER: Final = Valkey("valkey")

@@ -1,4 +1,4 @@
-"""What the lab knows of a system before a cluster exists. `lab.systems.registry` finds the product of a plan."""
+"""What the lab knows of a system before a cluster exists. `lab.systems.registry` finds the driver of a plan."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -17,7 +17,7 @@ lazy from lab.plan.settings.declared import Declarations
 lazy from lab.plan.settings.resolved import Resolved
 lazy from lab.plan.topology import Topology
 lazy from lab.recording.rundir import RunDir
-lazy from lab.systems.compose.drivers.interface import Driver
+lazy from lab.systems.compose.drivers.interface import ComposeDriver
 lazy from lab.systems.downloads.downloading import Download, Needed
 lazy from lab.systems.downloads.program_files import digest_of_programs
 lazy from lab.systems.interface.changes import changed_plan, changes_of
@@ -48,7 +48,7 @@ RELEASE_TIME_LIMIT: Final = "90s"
 
 
 class Review(NamedTuple):
-    """What a product has found in a plan."""
+    """What a driver has found in a plan."""
 
     mistakes: Sequence[Mistake] = ()
     without_effect: Sequence[str] = ()  # settings that the system has, and that change nothing in this plan
@@ -77,7 +77,7 @@ class IdleFeature(NamedTuple):
 
 
 class Survey(Protocol):
-    """The ability of a product to learn its nodes by starting them once."""
+    """The ability of a driver to learn its nodes by starting them once."""
 
     def __call__(
         self, plan: Plan, source: Source, tables: Mapping[str, Any], *, may_start: bool
@@ -119,7 +119,7 @@ class Servers(Protocol):
 
 
 class Modes(Protocol):
-    """The topologies in which the system runs. Only the product itself acts on their names."""
+    """The topologies in which the system runs. Only the driver itself acts on their names."""
 
     def modes(self) -> Sequence[Mode]:
         """Return the modes, the default one first, as far as they are known without executing a user's file."""
@@ -161,8 +161,8 @@ class PlanMaking(Protocol):
         """Return the table of a plan in which a setting belongs that was given without one, as by --set."""
         return "broker"
 
-    def driver(self) -> Driver | None:
-        """Return what recognizes and tests the product in a compose file; None if nothing does."""
+    def compose_driver(self) -> ComposeDriver | None:
+        """Return what recognizes and tests the broker in a compose file; None if nothing does."""
         return None
 
 
@@ -393,10 +393,10 @@ class Costs(Protocol):
         return ()
 
 
-class Product(Costs, KnownDefects, BackgroundClusters, Rolling, Running, PlanChecking, PlanMaking, Servers, Protocol):
+class Driver(Costs, KnownDefects, BackgroundClusters, Rolling, Running, PlanChecking, PlanMaking, Servers, Protocol):
     """One system that plans can name. An instance has no state, and imports what a method needs when it is called.
 
-    Products inherit from this class and override members of any part. A new member goes into the part whose job it
-    serves; with a default, it needs no change in the products that lack the feature. What only an audit or an
+    Drivers inherit from this class and override members of any part. A new member goes into the part whose job it
+    serves; with a default, it needs no change in the drivers that lack the feature. What only an audit or an
     assessment needs belongs to the system's `lab.advice.advisors.Advisor`.
     """

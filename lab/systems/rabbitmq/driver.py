@@ -1,4 +1,4 @@
-"""RabbitMQ as a product."""
+"""The driver of RabbitMQ."""
 
 from typing import Any, Final
 
@@ -8,14 +8,14 @@ from checkers.declarations.loss_bounds import Capacity
 from lab.plan.plan import Plan
 from lab.plan.settings.resolved import Resolved
 from lab.systems.rabbitmq.modes import MIRRORED, QUEUE_TYPES, QUORUM
-from lab.systems.system_files.product import ShippedProduct
+from lab.systems.system_files.driver import ShippedDriver
 lazy from lab.systems.rabbitmq.mirrors import is_mirrored
 lazy from lab.systems.rabbitmq.policies import QUEUE_TYPE, is_quorum
 lazy from lab.systems.rabbitmq.promise import capacity_of
 lazy from lab.systems.rabbitmq.settings import DELIVERY_LIMIT
 
 
-class RabbitMQ(ShippedProduct):
+class RabbitMQ(ShippedDriver):
     """Its nodes run on Erlang's virtual machine."""
 
     has_costly_start = True
@@ -47,4 +47,4 @@ class RabbitMQ(ShippedProduct):
         return capacity_of(values)
 
 
-PRODUCT: Final = RabbitMQ("rabbitmq")
+DRIVER: Final = RabbitMQ("rabbitmq")

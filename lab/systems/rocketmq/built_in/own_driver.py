@@ -1,4 +1,4 @@
-"""brokerlab's own nodes as a product."""
+"""The driver of brokerlab's own nodes."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,10 +10,10 @@ from lab.plan.mistakes import SYSTEM, Mistake
 from lab.plan.plan import COPIED, Plan, names_folder
 from lab.plan.settings.declared import Declarations
 from lab.plan.topology import has_effect
-from lab.systems.product import Review
+from lab.systems.driver import Review
 from lab.systems.rocketmq.built_in.own_releases import FORMER_VERSIONS, code_folder, running_version
 from lab.systems.rocketmq.built_in.own_settings import DECLARED
-from lab.systems.rocketmq.product import RocketMQProduct
+from lab.systems.rocketmq.driver import RocketMQDriver
 from lab.version import VERSION
 from nemesis.effects import Effect
 from nemesis.injectors.operator_injectors import Change
@@ -25,7 +25,7 @@ lazy from nodes.differences import STRICT_KEY
 _NAME_FOLDER: Final = "to run an earlier release, give the folder of its checkout as the version"
 
 
-class OwnNodes(RocketMQProduct):
+class OwnNodes(RocketMQDriver):
     """They are part of the lab, so they need no download, and their own loader checks their settings."""
 
     can_be_simulated = True
@@ -85,4 +85,4 @@ class OwnNodes(RocketMQProduct):
         return super().proxy_advice() if proxy.is_installed() else proxy.INSTALL_ADVICE
 
 
-PRODUCT: Final = OwnNodes()
+DRIVER: Final = OwnNodes()

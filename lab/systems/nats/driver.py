@@ -1,15 +1,15 @@
-"""NATS JetStream as a product."""
+"""The driver of NATS JetStream."""
 
 from typing import Final
 
 from checkers.declarations.loss_bounds import Capacity
 from lab.plan.settings.resolved import Resolved
-from lab.systems.product import RefusalLines
-from lab.systems.system_files.product import ShippedProduct
+from lab.systems.driver import RefusalLines
+from lab.systems.system_files.driver import ShippedDriver
 lazy from lab.systems.nats.promise import capacity_of
 
 
-class Nats(ShippedProduct):
+class Nats(ShippedDriver):
     """A dot would make several tokens of a stream's name."""
 
     topic_punctuation = "%|_-:"
@@ -26,4 +26,4 @@ class Nats(ShippedProduct):
         return capacity_of(values)
 
 
-PRODUCT: Final = Nats("nats")
+DRIVER: Final = Nats("nats")

@@ -1,4 +1,4 @@
-"""What brokerlab's own nodes and Apache's releases have in common as products."""
+"""What brokerlab's own nodes and Apache's releases have in common as drivers."""
 
 import math
 from collections.abc import Collection, Iterator, Sequence
@@ -21,8 +21,8 @@ from lab.plan.plan import (
 )
 from lab.plan.topology import has_effect, topology_of
 from lab.plan.workload_catalogue import ClientNeed
+from lab.systems.driver import DEFAULT_FAULTS, Choices, Driver
 from lab.systems.interface.modes import Mode, mode_chosen_by
-from lab.systems.product import DEFAULT_FAULTS, Choices, Product
 from lab.systems.rocketmq.aging_signs import aging_signs
 from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import resolved, settings_of
@@ -57,7 +57,7 @@ lazy from nodes import compiled
 SPARES: Final = 2
 
 
-class RocketMQProduct(Product):
+class RocketMQDriver(Driver):
     """Name servers and brokers that speak RocketMQ's protocol and take its properties."""
 
     has_broker_groups = True

@@ -1,4 +1,4 @@
-"""The product of every compose file."""
+"""The driver of every compose file."""
 
 import re
 from collections.abc import Iterator, Mapping
@@ -12,9 +12,9 @@ from lab.plan.aging_table import AgingSign, AgingSigns
 from lab.plan.mistakes import Mistake, Source, refusal, value_at
 from lab.plan.plan import BROKER, DIGEST_KEY, HELPER, PLAN_NAME, Plan
 from lab.plan.system_names import ENTRIES
-from lab.systems.product import RELEASE_TIME_LIMIT, Choices
+from lab.systems.driver import RELEASE_TIME_LIMIT, Choices
+from lab.systems.system_files.driver import SystemFileDriver
 from lab.systems.system_files.mode_plans import mode_mistakes
-from lab.systems.system_files.product import FileProduct
 lazy from checkers.declarations.claims import Claims
 lazy from lab.hosts.containers.images import MissingImageError
 lazy from lab.infrastructure import Hosts
@@ -23,9 +23,9 @@ lazy from lab.recording.rundir import RunDir
 lazy from lab.systems.compose import system
 lazy from lab.systems.compose.compose_file import ORIGINAL, ComposeFile, compose_file_at
 lazy from lab.systems.compose.system import SystemOfServices
+lazy from lab.systems.driver import Survey
 lazy from lab.systems.interface.changes import changes_of
 lazy from lab.systems.interface.contract import System
-lazy from lab.systems.product import Survey
 lazy from lab.systems.system_files.calls.plan_checks import with_default_workload
 lazy from nemesis.injectors.operator_injectors import Change
 
@@ -40,7 +40,7 @@ COMPOSE_LOAD: Final = {
 }
 
 
-class ComposeProduct(FileProduct):
+class ComposeFileDriver(SystemFileDriver):
     """A user's compose file, whose survey gives it the form of a system file. A run keeps no copy of it, because it and
     the files that it mounts may hold passwords."""
 
@@ -184,4 +184,4 @@ def _service_mistakes(plan: Plan) -> Iterator[Mistake]:
         yield Mistake("cluster.spares: a compose file has no spare nodes", ("cluster", "spares"))
 
 
-PRODUCT: Final = ComposeProduct()
+DRIVER: Final = ComposeFileDriver()

@@ -1,4 +1,4 @@
-"""Apache Kafka as a product."""
+"""The driver of Apache Kafka."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence
@@ -10,16 +10,16 @@ from msgspec.structs import replace
 from lab.plan.mistakes import Mistake
 from lab.plan.plan import Load
 from lab.plan.settings.resolved import whole_number
+from lab.systems.driver import FULL_POLL, RefusalLines
 from lab.systems.kafka.modes import NOT_IN_KRAFT, USUAL_ENSEMBLE
 from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, POLL_RECORDS, USUAL_RECORDS, ZOOKEEPER
-from lab.systems.product import FULL_POLL, RefusalLines
-from lab.systems.system_files.product import ShippedProduct
+from lab.systems.system_files.driver import ShippedDriver
 lazy from lab.plan.plan import Plan
 lazy from lab.systems.interface.program_settings import programs_in_settings
 lazy from lab.systems.kafka.setting_names import class_archive
 
 
-class Kafka(ShippedProduct):
+class Kafka(ShippedDriver):
     """Its load can also use the Java client of the servers' release."""
 
     topic_punctuation = "_-."
@@ -86,4 +86,4 @@ class Kafka(ShippedProduct):
         yield from super().mistakes(plan)
 
 
-PRODUCT: Final = Kafka("kafka")
+DRIVER: Final = Kafka("kafka")
