@@ -41,7 +41,7 @@ NEEDS: Final = {
 """The markers, each with the abilities that it stands for, in the terms of `lab doctor`."""
 LACKS: Final = "this machine lacks"
 SKIP_REASON: Final = "brokerlab_skip_reason"  # an attribute of a test's report, which pytest-xdist passes on
-REMARKS: Final = "brokerlab_remarks"  # likewise; as JSON values
+WARNINGS: Final = "brokerlab_remarks"  # likewise; as JSON values
 IMPORT_ERRORS: Final = ("ImportError", "ModuleNotFoundError", "AttributeError: module")
 _LACKING: Final = "lab.cli.missing_abilities"
 _SETUP_FAILED: Final = 4
@@ -247,7 +247,7 @@ def pytest_runtest_call(item: pytest.Item) -> Any:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Any:
-    """Add the remarks of a test's clusters, and their reports if it has failed."""
+    """Add the warnings of a test's clusters, and their reports if it has failed."""
     if call.excinfo is not None and not item.config.getoption("fulltrace"):
         _cut_traceback_at_test(call.excinfo)
     report: pytest.TestReport = yield
@@ -264,9 +264,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
             item.user_properties += [("brokerlab report", str(page)) for page in clusters.pages]  # for --junit-xml
         clusters.stories.clear()
         clusters.pages.clear()
-    if clusters is not None and (remarks := clusters.take_remarks()) and _uses_fixture(item):
-        setattr(report, REMARKS, [remark.to_json() for remark in remarks])
-        properties = dict.fromkeys(("brokerlab remark", remark.text) for remark in remarks)
+    if clusters is not None and (result_warnings := clusters.take_warnings()) and _uses_fixture(item):
+        setattr(report, WARNINGS, [warning.to_json() for warning in result_warnings])
+        properties = dict.fromkeys(("brokerlab remark", warning.text) for warning in result_warnings)
         item.user_properties += [pair for pair in properties if pair not in item.user_properties]
     return report
 
@@ -306,8 +306,8 @@ def _is_in_standard_library(file: Path) -> bool:
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
     """List what limits the results, and what was skipped and why. Pytest itself only counts skipped tests, and exits
     with 0. After a failed import, name the packages whose names clash with brokerlab's."""
-    reports = [report for reports in terminalreporter.stats.values() for report in reports if hasattr(report, REMARKS)]
-    for line in _remark_lines(reports):
+    reports = [report for reports in terminalreporter.stats.values() for report in reports if hasattr(report, WARNINGS)]
+    for line in _warning_lines(reports):
         terminalreporter.write_line(f"brokerlab: {line}")
     failed = [*terminalreporter.stats.get("error", ()), *terminalreporter.stats.get("failed", ())]
     if any(error in str(report.longrepr) for report in failed for error in IMPORT_ERRORS):
@@ -320,17 +320,17 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: p
         terminalreporter.write_line(f"brokerlab: {count} skipped, nothing was tested: {reason}", yellow=True)
 
 
-def _remark_lines(reports: list[pytest.TestReport]) -> list[str]:
-    """Return each remark of these tests once. Without any test, nothing of the lab is imported."""
+def _warning_lines(reports: list[pytest.TestReport]) -> list[str]:
+    """Return each warning of these tests once. Without any test, nothing of the lab is imported."""
     if not reports:
         return []
     import msgspec
 
-    from checkers.results.remarks import Remark, shared_remarks
+    from checkers.results.result_warnings import ResultWarning, shared_warnings
     from checkers.text.escaping import visible_line
 
-    tests = ((report.nodeid, msgspec.convert(getattr(report, REMARKS), list[Remark])) for report in reports)
-    return [visible_line(remark.render()) for remark in shared_remarks(tests)]
+    tests = ((report.nodeid, msgspec.convert(getattr(report, WARNINGS), list[ResultWarning])) for report in reports)
+    return [visible_line(warning.render()) for warning in shared_warnings(tests)]
 
 
 def _lacking(config: pytest.Config, names: tuple[str, ...]) -> str:

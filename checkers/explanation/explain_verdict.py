@@ -30,9 +30,6 @@ from checkers.explanation.losses.loss_consequences import separate_consequences
 from checkers.explanation.losses.loss_faults import explained_losses
 from checkers.explanation.losses.loss_story import LossExplanation
 from checkers.explanation.losses.message_causes import causes_of_lost, totals
-from checkers.explanation.remarks.declared_remarks import no_fault_text, nobody_read_text, planted_flaws_text
-from checkers.explanation.remarks.machine_remark import machine_sentence
-from checkers.explanation.remarks.run_remarks import restart_hazard_sentences
 from checkers.explanation.restart_explanations import (
     exemption_texts,
     failure_texts,
@@ -52,6 +49,9 @@ from checkers.explanation.transaction_explanations import (
     late_requests_text,
 )
 from checkers.explanation.upgrade_answers import limit_texts, way_texts, ways_of
+from checkers.explanation.warnings.declared_warnings import no_fault_text, nobody_read_text, planted_flaws_text
+from checkers.explanation.warnings.machine_warning import machine_sentence
+from checkers.explanation.warnings.run_warnings import restart_hazard_sentences
 from checkers.facts.causes.loss_evidence import Loss
 from checkers.facts.facts import Facts, differences_of
 from checkers.facts.fates import Fate

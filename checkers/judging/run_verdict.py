@@ -16,9 +16,9 @@ from checkers.explanation.explain_verdict import Explanation, explain
 from checkers.explanation.fault_courses import with_courses
 from checkers.explanation.log_linearizability import linearizability_of
 from checkers.explanation.promise import promise_text, weakest_promise_text
-from checkers.explanation.remarks.run_remarks import remarks_of
-from checkers.explanation.remarks.vendor_servers import vendor_differences
 from checkers.explanation.service_explanations import service_remarks
+from checkers.explanation.warnings.run_warnings import remarks_of
+from checkers.explanation.warnings.vendor_servers import vendor_differences
 from checkers.facts.facts import Facts, differences_of
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.faults.fault_risks import fault_risks

@@ -11,7 +11,7 @@ from checkers.declarations.check_names import CheckCode, name_of
 from checkers.facts.service.group_outages import GroupOutage
 from checkers.programs.result import NOT_TRIED, FlowFigures, ProgramsResult
 from checkers.results.reasons import SentenceKind
-from checkers.results.remarks import Figure, RemarkKind, is_remarked, marked
+from checkers.results.result_warnings import Figure, WarningKind, is_remarked, marked
 from checkers.results.summary import Summary, outage_text
 from checkers.results.verdict import Severity
 
@@ -60,11 +60,11 @@ def first_screen(
         first, *about_programs = _program_lines(summary, programs, first)
         check = name_of(CheckCode.PROGRAMS_GO_ON)
         others = [sentence.text for sentence in summary.sentences[1:] if sentence.check != check]
-    remarks = [one for one in summary.remarks if one.kind is not RemarkKind.SYSTEM and one.text != first]
+    warnings = [one for one in summary.remarks if one.kind is not WarningKind.SYSTEM and one.text != first]
     # Without a loss, these tell more than the findings of the checks.
     kinds = () if summary.lost else (SentenceKind.KNOWN_DEFECT, SentenceKind.ONSET)
     leading = [sentence.text for sentence in summary.sentences if sentence.kind in kinds][:2]
-    why = (first, *leading, *(text for text in others if text not in leading and not is_remarked(text, remarks)))
+    why = (first, *leading, *(text for text in others if text not in leading and not is_remarked(text, warnings)))
     shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
     causes = {sentence.text for sentence in summary.sentences if summary.lost and sentence.kind in _CAUSES}
     folded = tuple(text for text in why[shown:] if text not in causes)
@@ -75,7 +75,7 @@ def first_screen(
         advice=tuple(_without_local_path(command, folder) for command in summary.advice),
         figures=tuple(_figures(summary, affected, avoided, programs.flows if programs else ())),
         edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
-        remarks=tuple(remark.footnote for remark in remarks),
+        remarks=tuple(warning.footnote for warning in warnings),
     )
 
 

@@ -49,7 +49,7 @@ from checkers.report.terminal import (
 )
 from checkers.results.call_results import CALL_GATES
 from checkers.results.fault_row import FaultRow
-from checkers.results.remarks import Figure, marked
+from checkers.results.result_warnings import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
 from checkers.results.summary import further_outages, idle_suffix, outage_text, time_away
 from checkers.results.verdict import Anomaly, Record, Severity, Validity, Verdict
@@ -116,13 +116,13 @@ def _number_text(number: Any) -> str:
 def _check(history: History, record: Record, words: Words) -> dict[str, Any]:
     findings = _findings(history, record)
     finding_counts = [f"{one['count']} × {one['type']}" for one in findings if one["severity"] != Severity.NOTE.value]
-    remark = JUDGED_NOTHING if record.judged_nothing else record.remark
+    warning = JUDGED_NOTHING if record.judged_nothing else record.remark
     return {
         "name": record.name,
         "code": record.checker,
         "title": record.title,
-        "valid": "note" if remark else record.valid.word,
-        "result": remark or record.valid.word,
+        "valid": "note" if warning else record.valid.word,
+        "result": warning or record.valid.word,
         "judged_nothing": record.judged_nothing,
         "mode": record.mode,
         "reasons": record.reasons_without_anomalies,

@@ -8,7 +8,7 @@ from typing import Any, Final
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.words import Words
 from checkers.results.figure_names import ABOVE
-from checkers.results.remarks import Figure, marked
+from checkers.results.result_warnings import Figure, marked
 from checkers.results.summary import further_outages, idle_suffix, onset_of_record, onset_text, outage_text, time_away
 from checkers.results.verdict import Verdict
 from checkers.text.formatting import term_text

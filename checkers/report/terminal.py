@@ -11,7 +11,7 @@ from checkers.report.tables import fate_columns, tables
 from checkers.results.call_results import CallResult
 from checkers.results.exemptions import Exemption
 from checkers.results.fault_row import FaultRow, Proof
-from checkers.results.remarks import OWN_NODES, Figure, marked
+from checkers.results.result_warnings import OWN_NODES, Figure, marked
 from checkers.results.risk import NO_RISK_CELL
 from checkers.results.summary import (
     IDLE_CELL,
@@ -180,8 +180,8 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
         parts.append(f"{count} {count_label('SEND_OK', words)}{age}")
     if row["lost weaker"]:
         parts.append(f"{row['lost weaker']:,} weaker")
-    remark = " (nearest fault)" if row.get("proven") is False else ", same loss" if row.get("shared_with") else ""
-    return "; ".join(parts) + remark
+    warning = " (nearest fault)" if row.get("proven") is False else ", same loss" if row.get("shared_with") else ""
+    return "; ".join(parts) + warning
 
 
 def _proof_text(fault: FaultRow) -> str:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from checkers.results.call_results import CallResult
 from checkers.results.linearizability_result import Linearizability
 from checkers.results.reasons import Sentence, SentenceKind, json_of
-from checkers.results.remarks import Remark
+from checkers.results.result_warnings import ResultWarning
 lazy from checkers.declarations.remedy import Remedy
 
 Interval = tuple[float, float | None]
@@ -296,7 +296,7 @@ class Summary:
     after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of
     messages `not_read_back`. Each of the `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an
     `example` as in `operations`. `is_allowed` says that the settings allow an anomaly, or all of them."""
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[ResultWarning, ...] = ()
     """What limits the result. Each has a `kind`, such as `system`, `vendor-differs`, `no-fault`, `caveat` or `machine`,
     a `text`, and the `figures` that depend on it: `downtime`, `latency` or `rate`."""
     other_failures: dict[str, tuple[str, ...]] = field(default_factory=dict, hash=False)
@@ -380,7 +380,7 @@ class Summary:
             "interrupted": self.interrupted,
             "undecided_checks": list(self.undecided_checks),
             "sentences": json_of(self.sentences),
-            "remarks": [remark.to_json() for remark in self.remarks],
+            "remarks": [warning.to_json() for warning in self.remarks],
         }
 
 

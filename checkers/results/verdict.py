@@ -25,7 +25,7 @@ from checkers.results.exemptions import Exemption
 from checkers.results.fault_row import FaultRow, parse_fault_rows
 from checkers.results.linearizability_result import Linearizability
 from checkers.results.reasons import Reason, ReasonKind, Sentence, SentenceKind, json_of, texts_of
-from checkers.results.remarks import Remark, is_remarked
+from checkers.results.result_warnings import ResultWarning, is_remarked
 from checkers.results.summary import (
     OUTAGES,
     OUTAGES_WITHOUT_FAULT,
@@ -416,7 +416,7 @@ class Verdict:
     needed_releases: tuple[str, ...] = ()  # a sentence for each setting in `advice` that only some releases have
     vendor_differences: VendorDifferences | None = None  # of nodes that imitate a vendor's servers
     linearizable: Linearizability | None = None  # None unless the lab's load has sent messages to logs
-    remarks: tuple[Remark, ...] = ()  # what limits the result
+    remarks: tuple[ResultWarning, ...] = ()  # what limits the result
     other_failures: Mapping[str, tuple[str, ...]] = field(default_factory=dict)  # by harm: the checks that report more
     logs_at_s: float | None = None  # the second of the run at which its logs may tell why a harm happened
 
@@ -425,13 +425,13 @@ class Verdict:
         return bool(self.valid)
 
     def __str__(self) -> str:
-        """Return the result, its explanation, the advice, the remarks and the run's folder, as lines of text."""
+        """Return the result, its explanation, the advice, the warnings and the run's folder, as lines of text."""
         result, *reasons = self.told or self.why or (self.headline,)
         reasons = [reason for reason in reasons if not is_remarked(reason, self.remarks)]
         lines = [f"{self.valid.word}: {result}", *reasons, *self.edits]
         lines += (f"Try: {command}" for command in self.advice)
         lines += self.needed_releases
-        lines += [remark.text for remark in self.remarks if remark.text not in lines]
+        lines += [warning.text for warning in self.remarks if warning.text not in lines]
         if self.folder:
             lines.append(f"run: {self.folder}")
         return "\n".join(map(visible_line, lines))

@@ -15,7 +15,7 @@ from lab.plan.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system
 from lab.systems.registry import driver_of
 from lab.systems.system_files.claims import claims_of_promise
 lazy from checkers.declarations.claims import Claims
-lazy from checkers.results.remarks import RemarkKind
+lazy from checkers.results.result_warnings import WarningKind
 lazy from lab.advice.config_parsing.dump_commands import DumpCommand
 lazy from lab.advice.config_parsing.editing import Editing
 lazy from lab.advice.config_parsing.file_reading import Reader
@@ -85,8 +85,8 @@ class Advisor:
         """Return sentences that no run shows, and that a reader needs who chooses a cluster by its assessment."""
         return ()
 
-    def noted_remarks(self, plan: Plan) -> tuple[RemarkKind, ...]:
-        """Return the kinds of a run's remarks that the `assessment_notes` have in other words."""
+    def noted_remarks(self, plan: Plan) -> tuple[WarningKind, ...]:
+        """Return the kinds of a run's warnings that the `assessment_notes` have in other words."""
         return ()
 
 

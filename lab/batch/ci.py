@@ -239,14 +239,14 @@ def _render_results(results: Sequence[Result]) -> str:
     return "\n".join(
         visible_line(
             f"{'passed' if result.passed else 'FAILED'}  {result.plan.name}: "
-            f"{result.why or render_rate(result.outcomes)}{_defect_remark(result)}"
+            f"{result.why or render_rate(result.outcomes)}{_defect_warning(result)}"
         )
         for result in results
     )
 
 
-def _defect_remark(result: Result) -> str:
-    """Return a remark for a plan that has passed because it expects a known defect; otherwise nothing."""
+def _defect_warning(result: Result) -> str:
+    """Return a warning for a plan that has passed because it expects a known defect; otherwise nothing."""
     if not (result.passed and expected_verdict(result.expected) == "invalid" and result.shown.known_losses):
         return ""
     return f", as expected: the server has {', '.join(result.shown.known_losses)}; `lab defects` fails for that"

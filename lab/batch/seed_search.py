@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.results.remarks import Remark
+from checkers.results.result_warnings import ResultWarning
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import Executor
 from lab.batch.loop import run_in_order
@@ -44,7 +44,7 @@ class SimulatedResult(msgspec.Struct, frozen=True, kw_only=True):
     """The codes of the checks that found a violation; if messages were lost, only that of the check for lost
     messages, since the others then report consequences of the same loss."""
     reason: str = ""
-    remarks: tuple[Remark, ...] = ()
+    remarks: tuple[ResultWarning, ...] = ()
 
 
 class SeedSearch:

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from checkers.results.remarks import Figure, Remark, RemarkKind
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.results.verdict import Validity
 from lab.batch.admission import Demand
 from lab.batch.origin import Origin
@@ -22,8 +22,8 @@ INVALID: Final = Validity.INVALID.word
 LOSING_RUNS: Final = 3
 MORE_RUNS: Final = 2
 """Additional runs of a cell whose result is still inconclusive."""
-PARALLEL_RUNS: Final = Remark(
-    RemarkKind.PARALLEL_RUNS,
+PARALLEL_RUNS: Final = ResultWarning(
+    WarningKind.PARALLEL_RUNS,
     "Runs shared the machine, which can lengthen latencies and downtimes; --jobs 1 measures each alone.",
     (Figure.DOWNTIME, Figure.LATENCY),
 )
@@ -96,7 +96,7 @@ class CellRun(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shown_outcome(self) -> Outcome:
-        """The outcome for a table, with a remark if other runs may have changed its times."""
+        """The outcome for a table, with a warning if other runs may have changed its times."""
         if self.outcome.simulated or not (self.had_company and self.outcome.ran):
             return self.outcome
         return replace(self.outcome, remarks=(*self.outcome.remarks, PARALLEL_RUNS))

@@ -72,11 +72,11 @@ class TableCell:
         if folder is None:
             return Lines([(mark, result)])
         report = outcome.report if outcome.report and Path(outcome.report).exists() else ""
-        remarks = [outcome.linearizable.render()] if outcome.linearizable else []
+        warnings = [outcome.linearizable.render()] if outcome.linearizable else []
         if is_odd and self.cell.expected:
-            remarks.append(f"{self.state.value} (expected: {expectation_text(self.cell.expected)})")
+            warnings.append(f"{self.state.value} (expected: {expectation_text(self.cell.expected)})")
         link = Link(result, report and os.path.relpath(report, folder))
-        return Lines([(mark, link), *(Span(remark, is_minor=True) for remark in remarks)])
+        return Lines([(mark, link), *(Span(warning, is_minor=True) for warning in warnings)])
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +150,7 @@ def build_table(
 
 
 def _footnotes(cells: Sequence[Cell], runs_of: Callable[[Cell], Sequence[CellRun]]) -> Footnotes:
-    """Return the footnotes of a table. A remark on all cells of a column names only that column."""
+    """Return the footnotes of a table. A warning on all cells of a column names only that column."""
     has_columns = len({cell.configuration for cell in cells}) > 1
     runs: list[tuple[str, Outcome]] = []
     columns: dict[str, set[str]] = {}
@@ -159,7 +159,7 @@ def _footnotes(cells: Sequence[Cell], runs_of: Callable[[Cell], Sequence[CellRun
         runs += [(label, run.shown_outcome) for run in runs_of(cell)]
         columns.setdefault(cell.configuration, set()).add(label)
     footnotes = footnotes_of(runs)
-    return Footnotes(footnotes.causes, tuple(remark.grouped(columns) for remark in footnotes.remarks))
+    return Footnotes(footnotes.causes, tuple(warning.grouped(columns) for warning in footnotes.remarks))
 
 
 def write_page(path: Path, title: str, command: str, table: Table, content: Sequence[Block], markdown: str) -> None:

@@ -16,7 +16,7 @@ from lab.systems.system_files.templates import plan_name
 WIDTH: Final = 120
 FIRST_TABLES: Final = ("cluster",)
 LAST_TABLES: Final = ("load", "drain", "fault")
-REMARKS: Final = {
+WARNINGS: Final = {
     "[load]": "the lab's clients; set your own rate and size",
     "[[fault]]": "an example; `lab faults` lists all others",
 }
@@ -82,7 +82,7 @@ def _head_lines(configuration: Configuration, omitted: Sequence[Slot]) -> Iterat
 
 def _table_text(name: str, table: Any, origins: Origins) -> str:
     """Return one table of a plan as TOML, with a comment behind each setting that says where its value comes from."""
-    remarks = dict(REMARKS)
+    remarks = dict(WARNINGS)
     for slot in slots_in({name: table}):
         if slot in origins:
             key = slot[1]

@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 from playwright.sync_api import Page, expect
 
-from checkers.results.remarks import Figure, Remark, RemarkKind
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from lab.advice.assessment.rendering import write_page
 from lab.batch.executors import LocalExecutor
 from lab.batch.forking_executor import ForkingExecutor
@@ -24,8 +24,11 @@ from tests.browser.paper import PAPERS, within_sheet
 pytestmark = pytest.mark.slow
 
 PHONE = {"width": 390, "height": 844}
-REMARKS = (Remark(RemarkKind.CAVEAT, "On all."), Remark(RemarkKind.CAVEAT, "On the downtime.", (Figure.DOWNTIME,)))
-KEPT = Outcome("valid", lost=0, acknowledged=4020, rto_s=(1, 2), faults=(Fault(title="kill"),), remarks=REMARKS)
+WARNINGS = (
+    ResultWarning(WarningKind.CAVEAT, "On all."),
+    ResultWarning(WarningKind.CAVEAT, "On the downtime.", (Figure.DOWNTIME,)),
+)
+KEPT = Outcome("valid", lost=0, acknowledged=4020, rto_s=(1, 2), faults=(Fault(title="kill"),), remarks=WARNINGS)
 LOST = row_with(KEPT, verdict="invalid", lost=1630, why=("1,630 messages are lost.",))
 both_results = pytest.mark.parametrize("outcome", [KEPT, LOST], ids=["passing", "failing"])
 
@@ -73,8 +76,8 @@ def test_a_comparison(lab: Lab, tmp_path: Path, open_page: Open, outcome: Outcom
     numbered = set(re.findall(r"^\[(\d+)\]", page.locator("main").inner_text(), re.MULTILINE))
     referred = re.findall(r"\[([\d, ]+)\]", page.locator(".results").inner_text())
     assert numbered == {number for numbers in referred for number in numbers.split(", ")} != set()
-    for remark in data["remarks"]:
-        expect(page.get_by_text(remark).first).to_be_visible()
+    for warning in data["remarks"]:
+        expect(page.get_by_text(warning).first).to_be_visible()
 
 
 @pytest.mark.parametrize(

@@ -11,9 +11,9 @@ from pathlib import Path
 from click.testing import CliRunner
 
 import brokerlab
-from checkers.explanation.remarks import run_remarks
+from checkers.explanation.warnings import run_warnings
 from checkers.judging.judgement import judge
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from lab.advice.assessment.rendering import render_text
 from lab.apps.background import trial as lab_trial
 from lab.apps.background.trial import Application, checked_trial
@@ -169,11 +169,11 @@ def judge_cluster(case):
 
 def assess(case):
     users_tables = assessment._users_tables
-    planted = Remark(RemarkKind.UNTESTED, "No assessment has its own words for this.")
+    planted = ResultWarning(WarningKind.UNTESTED, "No assessment has its own words for this.")
     with replaced(
         {
             "tests.model.assessment._users_tables": lambda *given: users_tables(*given) | {"judge": case.judge},
-            "checkers.explanation.remarks.run_remarks._SOURCES": (*run_remarks._SOURCES, lambda *_: [planted]),
+            "checkers.explanation.warnings.run_warnings._SOURCES": (*run_warnings._SOURCES, lambda *_: [planted]),
         }
     ):
         result, _ = assessment.assessed(
@@ -181,7 +181,7 @@ def assess(case):
         )
     screen = render_text(result, 120)
     assert screen.count(planted.text) == 1
-    assert "plan: Model, 3 brokers" in screen  # in place of the remark on the system, which only the JSON has
+    assert "plan: Model, 3 brokers" in screen  # in place of the warning on the system, which only the JSON has
     return Answer(result.verdict, screen + json.dumps(result.to_json()["typed_remarks"]))
 
 

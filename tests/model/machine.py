@@ -9,7 +9,7 @@ from functools import partial
 from itertools import pairwise
 
 from checkers.history.lab_events import CpuReading, StallKind
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from lab.load.workloads.stall_meter import BEAT_NS
 from lab.plan.schedules.randomness import random_stream
 from lab.simulation.scheduler import ProcessLoop
@@ -96,7 +96,7 @@ def machine_of(seed, kept_in=None):
     stalled = stalled_run(replace(scenario, defects=tuple(defects)), stall, kept_in)
     lines = (str(scenario), str(stall), *map(str, stalled.truth.record.hits), *stalled.answer.summary.why)
     is_sound = calm.verdict == "valid" and not stalled.why_not_valid()
-    wrong = (*stalled.wrong_statements(), *_wrong_schedule(calm, stalled), *_wrong_remarks(stalled))
+    wrong = (*stalled.wrong_statements(), *_wrong_schedule(calm, stalled), *_wrong_warnings(stalled))
     return CommandTrial("stalled sound" if is_sound else "stalled", stalled.verdict, lines, wrong)
 
 
@@ -112,8 +112,8 @@ def _wrong_schedule(calm, stalled):
             yield "wrong schedule", f"{second} came only {actual[second] - actual[first]:.1f} s after {first}"
 
 
-def _wrong_remarks(stalled):
+def _wrong_warnings(stalled):
     record = stalled.truth.record
-    count = sum(remark.kind is RemarkKind.MACHINE for remark in stalled.answer.summary.remarks)
+    count = sum(warning.kind is WarningKind.MACHINE for warning in stalled.answer.summary.remarks)
     if record.machine_stall.end_s < record.load.end_s and count != 1:
         yield "wrong remarks", f"{count} remarks name the stall"

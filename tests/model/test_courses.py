@@ -6,7 +6,7 @@ import pytest
 
 from checkers.results.fault_course import CourseKind
 from checkers.results.fault_row import parse_fault_rows
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.model.courses import wrong_courses
 from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import HANG, STALL, Defect, Fault
@@ -38,16 +38,16 @@ def course_of(trial):
     return row.course
 
 
-def remark_kinds(trial):
-    return {remark.kind for remark in trial.answer.summary.remarks}
+def warning_kinds(trial):
+    return {warning.kind for warning in trial.answer.summary.remarks}
 
 
 @pytest.mark.slow
 def test_a_cut_that_the_cluster_rides_out_is_no_weakness_of_the_run():
     trial = trial_of_cut(PARTIAL)
     assert course_of(trial).kind is CourseKind.KEPT_SERVING
-    assert remark_kinds(trial) & {RemarkKind.NO_FAILOVER, RemarkKind.NO_FAILOVER_NEEDED} == {
-        RemarkKind.NO_FAILOVER_NEEDED
+    assert warning_kinds(trial) & {WarningKind.NO_FAILOVER, WarningKind.NO_FAILOVER_NEEDED} == {
+        WarningKind.NO_FAILOVER_NEEDED
     }
 
 
@@ -62,7 +62,7 @@ def test_an_outage_without_a_majority_says_that_it_lasted_as_long_as_the_cut():
     trial = trial_of_cut("partition:replication")
     course = course_of(trial)
     assert (course.kind, course.majority_could_serve) == (CourseKind.DOWN_UNTIL_HEALING, False)
-    assert {RemarkKind.FAULT_LENGTH, RemarkKind.NO_FAILOVER} <= remark_kinds(trial)
+    assert {WarningKind.FAULT_LENGTH, WarningKind.NO_FAILOVER} <= warning_kinds(trial)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_an_outage_after_the_election_has_both_parts_and_its_timer(rerouting_s, 
     assert [delay.name for delay in after.delays] == ["give_up_after"]
     assert after.after_election_s == pytest.approx(min(rerouting_s, CUT_S), abs=2)
     assert after.until_election_s + after.after_election_s == pytest.approx(course.downtime_s[0], abs=0.01)
-    assert RemarkKind.AFTER_ELECTION in remark_kinds(trial)
+    assert WarningKind.AFTER_ELECTION in warning_kinds(trial)
 
 
 @pytest.mark.parametrize("rerouting_s", [0.0, 1.0])
@@ -103,7 +103,7 @@ def test_a_hang_is_not_back_after_the_healing():
 def test_one_rule_decides_stalls_under_partial_and_one_way_cuts(kind, verdict):
     trial = trial_of_cut(kind, (Defect(STALL, 2.0, CUT_S - 0.5),))
     assert trial.answer.summary.verdict == verdict
-    assert (RemarkKind.UNOWED_OUTAGE in remark_kinds(trial)) is (verdict == "valid")
+    assert (WarningKind.UNOWED_OUTAGE in warning_kinds(trial)) is (verdict == "valid")
 
 
 @pytest.mark.parametrize("kind", [CourseKind.KEPT_SERVING, CourseKind.FAILED_OVER, CourseKind.KEPT_ELECTING])

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.history.lab_events import StallKind
-from checkers.results.remarks import Figure, RemarkKind
+from checkers.results.result_warnings import Figure, WarningKind
 from tests.model.exemptions import judged_run
 from tests.model.machine import Stall, machine_of, stalled_run
 from tests.model.power_cut import POWER_CUT
@@ -43,13 +43,13 @@ def test_a_stalled_disk_excuses_no_broker_that_has_served_without_it(defects, ve
 
 @pytest.mark.parametrize(("at_s", "is_marked"), [(5.5, True), (9.5, False)])
 def test_only_a_pause_in_an_outage_marks_the_downtime(at_s, is_marked):
-    remarks = stalled_run(SYNCED, Stall(StallKind.PAUSE, at_s, 1)).answer.summary.remarks
-    assert [Figure.DOWNTIME in one.figures for one in remarks if one.kind is RemarkKind.MACHINE] == [is_marked]
+    warnings = stalled_run(SYNCED, Stall(StallKind.PAUSE, at_s, 1)).answer.summary.remarks
+    assert [Figure.DOWNTIME in one.figures for one in warnings if one.kind is WarningKind.MACHINE] == [is_marked]
 
 
 def test_the_sends_that_a_pause_skips_are_not_blamed_on_busy_clients():
-    kinds = {remark.kind for remark in stalled_run(SYNCED, Stall(StallKind.PAUSE, 8, 8)).answer.summary.remarks}
-    assert kinds & {RemarkKind.MACHINE, RemarkKind.LOAD} == {RemarkKind.MACHINE}
+    kinds = {warning.kind for warning in stalled_run(SYNCED, Stall(StallKind.PAUSE, 8, 8)).answer.summary.remarks}
+    assert kinds & {WarningKind.MACHINE, WarningKind.LOAD} == {WarningKind.MACHINE}
 
 
 def test_a_pause_does_not_use_up_the_time_for_a_restart():

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.checks.performance.latency import quantile_row
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.model.answer import answer_about
 from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import Fault
@@ -32,12 +32,12 @@ def test_a_lab_that_leaves_out_timeouts_is_caught(monkeypatch):
     ("needs_operator", "steps", "kinds"),
     [
         (False, (), set()),
-        (True, (), {RemarkKind.NO_FAILOVER, RemarkKind.FAULT_LENGTH}),
-        (True, (Fault("promote:follower", 4.0, 0),), {RemarkKind.OPERATOR}),
+        (True, (), {WarningKind.NO_FAILOVER, WarningKind.FAULT_LENGTH}),
+        (True, (Fault("promote:follower", 4.0, 0),), {WarningKind.OPERATOR}),
     ],
 )
 def test_a_downtime_says_what_ended_it(needs_operator, steps, kinds, tmp_path):
     shape = replace(POWER_CUT.shape, replicas=3, needs_operator=needs_operator)
     run, _ = recorded_run(replace(POWER_CUT, shape=shape, faults=(Fault("kill:leader", 2.0, 5.0), *steps)), tmp_path)
-    found = {remark.kind for remark in answer_about(run).summary.remarks}
-    assert found & {RemarkKind.NO_FAILOVER, RemarkKind.FAULT_LENGTH, RemarkKind.OPERATOR} == kinds
+    found = {warning.kind for warning in answer_about(run).summary.remarks}
+    assert found & {WarningKind.NO_FAILOVER, WarningKind.FAULT_LENGTH, WarningKind.OPERATOR} == kinds

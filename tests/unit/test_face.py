@@ -13,7 +13,7 @@ import pytest
 
 import brokerlab
 from brokerlab import Lost, pytest_plugin
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from lab.apps.background import cluster_pool
 from lab.errors import ProgramError
 
@@ -89,7 +89,7 @@ class StandIn:
     report = Path("report.html")
     failed = False
     is_under_load = False
-    reporter = SimpleNamespace(remarks=(Remark(RemarkKind.CAVEAT, "x was ignored"),))
+    reporter = SimpleNamespace(remarks=(ResultWarning(WarningKind.CAVEAT, "x was ignored"),))
 
     def __init__(self, plan, topics, out, addresses):
         self.addresses = addresses

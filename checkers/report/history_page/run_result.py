@@ -13,7 +13,7 @@ from checkers.linearizability.decision import DEFAULT
 from checkers.report.log_result import LogResult, log_result, settings_text
 from checkers.results.call_results import ExampleOperation
 from checkers.results.linearizability_result import Linearizability, LogAnomaly
-from checkers.results.remarks import OWN_NODES
+from checkers.results.result_warnings import OWN_NODES
 
 LogJudge = Callable[[History], Linearizability | None]
 

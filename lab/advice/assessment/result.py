@@ -13,7 +13,7 @@ import msgspec
 
 from checkers.declarations.remedy import Remedy
 from checkers.facts.service.group_outages import GroupOutage
-from checkers.results.remarks import Remark, RemarkKind, shared_remarks
+from checkers.results.result_warnings import ResultWarning, WarningKind, shared_warnings
 from checkers.results.summary import VERDICT_EXIT, Cause, ExitCode, Interval, Onset, onset_text, outage_text
 from checkers.text.formatting import listed
 from lab.advice.assessment.advised_changes import Advice as Advice
@@ -290,7 +290,7 @@ class Row:
     victim: Victim = Victim.PART_OF_CLUSTER  # of its event
     programs: ProgramRow | None = None  # the same event with the user's own programs, if they took part
     without_procedure: WithoutProcedure | None = None  # of an event that follows a procedure of the manual
-    remarks: tuple[Remark, ...] = ()  # of all its runs
+    remarks: tuple[ResultWarning, ...] = ()  # of all its runs
 
     @property
     def needs_advice(self) -> bool:
@@ -505,7 +505,7 @@ class Candidate:
     groups: int = 1  # of brokers, each with its own `replicas` nodes
     programs: Programs | None = None  # None if the user has named none
     known_defects: tuple[Exposure, ...] = ()  # of its release and topology, also those that lose nothing
-    noted_remarks: tuple[RemarkKind, ...] = ()  # the remarks of runs that `notes` have in other words
+    noted_remarks: tuple[WarningKind, ...] = ()  # the warnings of runs that `notes` have in other words
 
     @property
     def worse(self) -> dict[str, str]:
@@ -608,7 +608,7 @@ class Assessment:
                 for row in candidate.rows
             ],
             "candidates": [candidate.to_json() for candidate in self.candidates],
-            "typed_remarks": [remark.to_json() for remark in assessment_footnotes(self).remarks],
+            "typed_remarks": [warning.to_json() for warning in assessment_footnotes(self).remarks],
             "load": self.load,
             "workload": self.workload,
             "downtime_s": self.downtime_s,
@@ -620,9 +620,9 @@ class Assessment:
 
 
 def assessment_footnotes(
-    assessment: Assessment, is_omitted: Callable[[Candidate, Row, Remark], bool] = lambda *_: False
+    assessment: Assessment, is_omitted: Callable[[Candidate, Row, ResultWarning], bool] = lambda *_: False
 ) -> Footnotes:
-    """Return the remarks of all runs, each once and with the events that have it."""
+    """Return the warnings of all runs, each once and with the events that have it."""
     runs = []
     labels_by_cluster: dict[str, set[str]] = {}
     for candidate in assessment.candidates:
@@ -632,8 +632,8 @@ def assessment_footnotes(
             for row in (row for row in rows if row.verdict != NOT_TRIED):
                 label = prefix + row.event + suffix
                 labels_by_cluster.setdefault(candidate.name + suffix, set()).add(label)
-                runs.append((label, [remark for remark in row.remarks if not is_omitted(candidate, row, remark)]))
-    return Footnotes(remarks=tuple(remark.grouped(labels_by_cluster) for remark in shared_remarks(runs)))
+                runs.append((label, [warning for warning in row.remarks if not is_omitted(candidate, row, warning)]))
+    return Footnotes(remarks=tuple(warning.grouped(labels_by_cluster) for warning in shared_warnings(runs)))
 
 
 def _worst_verdict(verdicts: Iterable[str]) -> str:

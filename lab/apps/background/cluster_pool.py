@@ -7,7 +7,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, NoReturn
 
-from checkers.results.remarks import Remark
+from checkers.results.result_warnings import ResultWarning
 from lab.apps.background.cluster import Cluster
 from lab.apps.background.cluster_arguments import mode_of, tables_of_arguments
 from lab.apps.background.differences import warn_of
@@ -69,7 +69,7 @@ class ClusterPool:
         self._idle: list[tuple[Mapping[str, Any], tuple[str, ...], Cluster]] = []
         self._lent: list[Cluster] = []
         self._losses: list[Lost] = []
-        self._remarks: list[Remark] = []
+        self._remarks: list[ResultWarning] = []
         self.stories: list[str] = []
         self.pages: list[Path] = []  # the HTML reports of the clusters in `stories`
         """The reports of clusters whose test has failed, until the pytest plugin takes them."""
@@ -140,10 +140,10 @@ class ClusterPool:
         self._losses.clear()
         return losses
 
-    def take_remarks(self) -> list[Remark]:
-        """Return the remarks of the clusters that are open, or were given back since the last call."""
-        remarks, self._remarks = self._remarks, []
-        return [*remarks, *(remark for cluster in self._lent for remark in cluster.reporter.remarks)]
+    def take_warnings(self) -> list[ResultWarning]:
+        """Return the warnings of the clusters that are open, or were given back since the last call."""
+        warnings, self._remarks = self._remarks, []
+        return [*warnings, *(warning for cluster in self._lent for warning in cluster.reporter.remarks)]
 
     @contextlib.contextmanager
     def _lend(

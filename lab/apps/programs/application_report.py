@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from checkers.explanation.remarks.declared_remarks import declared_remarks
+from checkers.explanation.warnings.declared_warnings import declared_warnings
 from checkers.history.meta import parse_meta
 from checkers.programs.faults import FaultTimes
 from checkers.programs.handling import handled_counts
@@ -24,7 +24,7 @@ from checkers.programs.observations import (
     Start,
 )
 from checkers.programs.recording import Recording, fault_observation
-from checkers.results.remarks import Remark
+from checkers.results.result_warnings import ResultWarning
 from checkers.safe_files import replace_file
 from checkers.text.passwords import masked_command, masked_text
 from lab.apps.control.program_requests import GetBehaviours, GetMemberships, GetMissed, RecordingStart
@@ -93,9 +93,9 @@ class ApplicationRecording:
             self.caveats = [*self.caveats, f"The servers differ from their vendor's defaults: {changed}."]
         self._cluster_meta: Mapping[str, Any] = {**start.meta, "claims": {**claims, "caveats": self.caveats}}
 
-    def declared_remarks(self) -> tuple[Remark, ...]:
+    def declared_warnings(self) -> tuple[ResultWarning, ...]:
         """Return what limits any result on this cluster."""
-        return tuple(declared_remarks(parse_meta(dict(self._cluster_meta))))
+        return tuple(declared_warnings(parse_meta(dict(self._cluster_meta))))
 
     def note_sent(self, topic: str, texts: Sequence[str]) -> None:
         """Record that a message of the test's own producer was acknowledged. ``texts`` are its keys, id and body."""

@@ -15,7 +15,7 @@ from checkers.document.markdown import to_markdown
 from checkers.programs.lost_keys import loss_notes
 from checkers.programs.result import NOT_TRIED, ProgramsResult, parse_programs_result
 from checkers.results.reasons import SentenceKind
-from checkers.results.remarks import Remark, is_remarked
+from checkers.results.result_warnings import ResultWarning, is_remarked
 from checkers.results.summary import Summary
 from checkers.results.verdict import Verdict
 from checkers.safe_files import replace_file
@@ -62,12 +62,12 @@ class Reporter:
         self._is_judged = False  # for good, so that no later report may replace it
         self._judgement: list[str] = []  # cause, advice and the place of the report; empty until that is written
         self._reported_notes = 0
-        self._judged_remarks: tuple[Remark, ...] = ()
+        self._judged_remarks: tuple[ResultWarning, ...] = ()
 
     @property
-    def remarks(self) -> tuple[Remark, ...]:
-        """What limits the test's result: the remarks of its verdict, or without one those of the cluster."""
-        return self._judged_remarks or self._recording.declared_remarks()
+    def remarks(self) -> tuple[ResultWarning, ...]:
+        """What limits the test's result: the warnings of its verdict, or without one those of the cluster."""
+        return self._judged_remarks or self._recording.declared_warnings()
 
     def judge_programs(self, trusted: TrustedCode) -> Verdict:
         """Return the verdict of a recording without load, and write its report for the last time."""
@@ -89,7 +89,7 @@ class Reporter:
         findings = [] if verdict else [one.text for one in programs_result(verdict).findings if one.kind != NOT_TRIED]
         known = [*summary.why[:1], *reasons]
         further = (line for text in findings for line in text.splitlines() if not any(line in one for one in known))
-        sentences = dict.fromkeys((*known, *further, *(remark.text for remark in summary.remarks)))
+        sentences = dict.fromkeys((*known, *further, *(warning.text for warning in summary.remarks)))
         lines = [f"verdict: {summary.verdict}", *sentences, *summary.edits, *advice, f"report: {self.report}"]
         self.verdict_text = visible("\n".join(lines))
 
@@ -118,7 +118,7 @@ class Reporter:
         recording = self._recording
         timeline = render_timeline(recording.faults, recording.start_ns, times=recording.acknowledged_ns())
         lines = [self.loss_text] if self.loss_text else list(timeline)
-        lines += (remark.text for remark in self.remarks if remark.text not in self.verdict_text)
+        lines += (warning.text for warning in self.remarks if warning.text not in self.verdict_text)
         if brief and not keeps_folder:
             return "\n".join(lines)
         if not self._judgement or len(recording.notes) > self._reported_notes:

@@ -6,7 +6,7 @@ from itertools import permutations
 from typing import Final
 
 from checkers.declarations.vendor_differences import VendorDifferences
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from checkers.results.summary import Interval
 from checkers.text.formatting import joined
 from lab.batch.comparison.figures import DOWNTIME, LOST, MEDIAN, P99, CellResult, Comparison, Figure
@@ -15,9 +15,9 @@ from lab.batch.suite_cells import INVALID, VALID
 CELLS_NAMED: Final = 4
 LEAST_RATIO: Final = 1.1
 """A time counts as longer only from this multiple of the other on."""
-WITHOUT_FAILOVER: Final = (RemarkKind.NO_FAILOVER, RemarkKind.NO_FAILOVER_NEEDED)
-_BY_CHANCE: Final = (RemarkKind.MACHINE, RemarkKind.ROUTE_POLL)
-"""With these remarks, a time may differ for a reason that is not the cell's."""
+WITHOUT_FAILOVER: Final = (WarningKind.NO_FAILOVER, WarningKind.NO_FAILOVER_NEEDED)
+_BY_CHANCE: Final = (WarningKind.MACHINE, WarningKind.ROUTE_POLL)
+"""With these warnings, a time may differ for a reason that is not the cell's."""
 _WORDS_OF_HIGHER: Final = {MEDIAN: "answered more slowly", P99: "had a higher p99", DOWNTIME: "stayed down for longer"}
 
 
@@ -53,7 +53,7 @@ def standing_of(comparison: Comparison, cell: CellResult) -> Standing:
         return Standing.NO_FAULT
     if cell.allows_loss:
         return Standing.ALLOWS_LOSS
-    lacks_failover = cell.replicas == 1 or any(_has_remark(cell, kind) for kind in WITHOUT_FAILOVER)
+    lacks_failover = cell.replicas == 1 or any(_has_warning(cell, kind) for kind in WITHOUT_FAILOVER)
     return Standing.NO_FAILOVER if lacks_failover else Standing.KEPT
 
 
@@ -62,7 +62,7 @@ def is_clearly_higher(figure: Figure, cell: CellResult, other: CellResult) -> bo
     for each in (cell, other):
         if sum(figure in run.figures for run in each.decided_runs) < 2:
             return False
-        if any(remark.kind in _BY_CHANCE and figure.subject in remark.figures for remark in each.remarks):
+        if any(warning.kind in _BY_CHANCE and figure.subject in warning.figures for warning in each.remarks):
             return False
     return _lies_above(figure, cell, other)
 
@@ -186,17 +186,17 @@ def _about_times(comparison: Comparison, candidates: Sequence[CellResult]) -> It
 def cells_with_shorter_faults(comparison: Comparison) -> list[CellResult]:
     """Return the cells that were down until the end of a fault which the lab has lengthened in another cell, to wait
     for a failover or for sends. Their downtime would have been longer with that cell's faults."""
-    prolonged = [cell for cell in comparison.cells if _has_remark(cell, RemarkKind.PROLONGED)]
+    prolonged = [cell for cell in comparison.cells if _has_warning(cell, WarningKind.PROLONGED)]
     longest_s = max(map(_longest_fault_s, prolonged), default=0)
     return [
         cell
         for cell in comparison.cells
-        if _has_remark(cell, RemarkKind.FAULT_LENGTH) and LEAST_RATIO * _longest_fault_s(cell) < longest_s
+        if _has_warning(cell, WarningKind.FAULT_LENGTH) and LEAST_RATIO * _longest_fault_s(cell) < longest_s
     ]
 
 
-def _has_remark(cell: CellResult, kind: RemarkKind) -> bool:
-    return any(remark.kind is kind for remark in cell.remarks)
+def _has_warning(cell: CellResult, kind: WarningKind) -> bool:
+    return any(warning.kind is kind for warning in cell.remarks)
 
 
 def _longest_fault_s(cell: CellResult) -> float:

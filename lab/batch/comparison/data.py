@@ -45,7 +45,7 @@ def render_json(comparison: Comparison) -> str:
         "command": comparison.command,
         "origins": msgspec.to_builtins(comparison.origins),
         "fixed_settings": list(comparison.fixed_settings),
-        "remarks": [remark.render(None) for remark in notes.remarks],
+        "remarks": [warning.render(None) for warning in notes.remarks],
     }
     return json.dumps({**whole, **notes.to_json(), "cells": cells}, indent=1)
 

@@ -11,8 +11,8 @@ from checkers.facts.causes.loss_causes import UNATTRIBUTED
 from checkers.results.fault_row import Proof
 from checkers.results.figure_names import LAB_WAIT, SEND, SKIPPED, UNDISTURBED_SEND, quantile_ms
 from checkers.results.linearizability_result import NO, READS, SENDS, UNKNOWN, YES
-from checkers.results.remarks import Figure as Subject
-from checkers.results.remarks import Remark
+from checkers.results.result_warnings import Figure as Subject
+from checkers.results.result_warnings import ResultWarning
 from checkers.results.summary import Interval
 from lab.batch.comparison.guarantee import Guarantee
 from lab.batch.comparison.stored_results import Recommendation, StoredCell
@@ -31,7 +31,7 @@ class Figure:
     label: str
     is_count: bool = False
     fault: str = ""  # the fault whose lost messages it counts
-    subject: Subject | None = None  # remarks name it so
+    subject: Subject | None = None  # warnings name it so
     shown_from: float = 0  # the table has its row only if some cell reaches this value
     fault_phrase: str = ""  # that fault in a reader's words
 
@@ -194,9 +194,9 @@ class CellResult:
         return any(self.guarantee.allows_loss(run.outcome.faults) for run in runs)
 
     @property
-    def remarks(self) -> list[Remark]:
+    def remarks(self) -> list[ResultWarning]:
         """Those of all its runs."""
-        return [remark for run in self.runs for remark in run.outcome.remarks]
+        return [warning for run in self.runs for warning in run.outcome.remarks]
 
     @property
     def decided_runs(self) -> list[Run]:
@@ -248,7 +248,7 @@ class Comparison:
 
     @property
     def announced(self) -> set[str]:
-        """The remarks that were shown before the first run."""
+        """The warnings that were shown before the first run."""
         return {*self.remarks, *(note for cell in self.cells for note in cell.notes)}
 
     @property

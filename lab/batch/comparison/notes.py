@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator
 
-from checkers.results.remarks import Figure as Subject
-from checkers.results.remarks import Remark, RemarkKind, shared_remarks
+from checkers.results.result_warnings import Figure as Subject
+from checkers.results.result_warnings import ResultWarning, WarningKind, shared_warnings
 from checkers.text.formatting import listed, many
 from lab.batch.comparison.figures import MEDIAN, RATE, CellResult, Comparison
 from lab.stages.results.footnotes import Footnotes, footnotes_of
 
 
 def footnotes(comparison: Comparison) -> Footnotes:
-    """Return a cause for each run that is not valid, and each remark of the cells and of their runs once."""
+    """Return a cause for each run that is not valid, and each warning of the cells and of their runs once."""
     runs = [(cell.label, run) for cell in comparison.cells for run in cell.runs]
     causes = footnotes_of((label, run.outcome) for label, run in runs).causes
     refusals = (
@@ -18,28 +18,28 @@ def footnotes(comparison: Comparison) -> Footnotes:
         for label, run in runs
         if not run.outcome.ran
     )
-    of_all = list(_remarks_of_table(comparison))
-    remarks = shared_remarks((cell.label, [*of_all, *_remarks_of_cell(cell)]) for cell in comparison.cells)
-    return Footnotes((*causes, *refusals), remarks)
+    of_all = list(_warnings_of_table(comparison))
+    warnings = shared_warnings((cell.label, [*of_all, *_warnings_of_cell(cell)]) for cell in comparison.cells)
+    return Footnotes((*causes, *refusals), warnings)
 
 
-def _remarks_of_cell(cell: CellResult) -> Iterator[Remark]:
+def _warnings_of_cell(cell: CellResult) -> Iterator[ResultWarning]:
     yield from cell.remarks
-    yield from (Remark(RemarkKind.CAVEAT, text) for text in cell.notes)
+    yield from (ResultWarning(WarningKind.CAVEAT, text) for text in cell.notes)
     if cell.ignored_keys:
         text = f"These servers ignore {listed(cell.ignored_keys)}, so the table does not show the effect."
-        yield Remark(RemarkKind.UNTESTED, text)
+        yield ResultWarning(WarningKind.UNTESTED, text)
     if cell.down_part:
         text = f"The longest outage hit {cell.down_part}; the cluster went on acknowledging."
-        yield Remark(RemarkKind.CAVEAT, text, (Subject.DOWNTIME,))
+        yield ResultWarning(WarningKind.CAVEAT, text, (Subject.DOWNTIME,))
     if seeds := [str(run.seed) for run in cell.runs if run.is_earlier]:
         runs = f"The run with seed {seeds[0]} is" if len(seeds) == 1 else f"The runs with seeds {', '.join(seeds)} are"
-        yield Remark(RemarkKind.CAVEAT, f"{runs} from an earlier call; --fresh starts over.")
+        yield ResultWarning(WarningKind.CAVEAT, f"{runs} from an earlier call; --fresh starts over.")
     if any(run.outcome.linearizable and run.outcome.linearizable.is_allowed for run in cell.runs):
-        yield Remark(RemarkKind.CAVEAT, "The settings allow the reads that were not linearizable.")
+        yield ResultWarning(WarningKind.CAVEAT, "The settings allow the reads that were not linearizable.")
 
 
-def _remarks_of_table(comparison: Comparison) -> Iterator[Remark]:
+def _warnings_of_table(comparison: Comparison) -> Iterator[ResultWarning]:
     runs = comparison.runs
     texts = list(comparison.remarks)
     if not comparison.has_equal_faults:
@@ -51,13 +51,17 @@ def _remarks_of_table(comparison: Comparison) -> Iterator[Remark]:
         texts.append("A message that several faults have lost together counts for each of them.")
     if runs and comparison.missing_runs:
         to_go = many(comparison.missing_runs, "run")
-        yield Remark(RemarkKind.UNTESTED, f"Interrupted with {to_go} to go; the same command continues from here.")
+        yield ResultWarning(
+            WarningKind.UNTESTED, f"Interrupted with {to_go} to go; the same command continues from here."
+        )
     if not all(run.is_decided for run in runs):
         texts.append("The figures cover only valid and invalid runs.")
-    yield from (Remark(RemarkKind.CAVEAT, text) for text in texts)
+    yield from (ResultWarning(WarningKind.CAVEAT, text) for text in texts)
     if any(run.outcome.faults and MEDIAN in run.figures for run in runs):
-        yield Remark(RemarkKind.CAVEAT, "The latency is that of the sends before the first fault.", (Subject.LATENCY,))
+        yield ResultWarning(
+            WarningKind.CAVEAT, "The latency is that of the sends before the first fault.", (Subject.LATENCY,)
+        )
     if any(cell.range_of(RATE) for cell in comparison.cells):
-        yield Remark(
-            RemarkKind.LOAD, "The rate follows from load.rate, and is not the broker's capacity.", (Subject.RATE,)
+        yield ResultWarning(
+            WarningKind.LOAD, "The rate follows from load.rate, and is not the broker's capacity.", (Subject.RATE,)
         )

@@ -79,12 +79,12 @@ def write_files(comparison: Comparison, page: Path) -> None:
 
 
 def _results(comparison: Comparison, stem: str) -> Iterator[Block]:
-    """Yield the conclusion, and the table with its remarks. `stem` is the name of the files without their suffix."""
+    """Yield the conclusion, and the table with its warnings. `stem` is the name of the files without their suffix."""
     yield Title(table.title(comparison))
     yield Paragraph(conclusion(comparison))
     yield Paragraph(Span(recommendation(comparison), is_strong=True))
     results = list(table.result_rows(comparison))
-    numbered = table.numbered_remarks(comparison, results)
+    numbered = table.numbered_warnings(comparison, results)
     rows: list[list[Text]] = []
     own_tones = [_tone(comparison, cell) for cell in comparison.cells]
     for row in results:

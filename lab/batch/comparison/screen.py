@@ -4,18 +4,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from checkers.results.remarks import Figure as Subject
-from checkers.results.remarks import RemarkKind, SharedRemark
+from checkers.results.result_warnings import Figure as Subject
+from checkers.results.result_warnings import SharedWarning, WarningKind
 from checkers.text.tables import GAP, column_widths, render_columns, render_fitted
 from lab.batch.comparison.conclusion import WITHOUT_FAILOVER, conclusion, recommendation
 from lab.batch.comparison.figures import Comparison
 from lab.batch.comparison.notes import footnotes
 from lab.batch.comparison.table import Rank, ResultRow, head_rows, legend, result_rows, title
-from lab.stages.results.last_screen import deciding_remarks, free_rows, note_lines, render_last_screen, wrapped
+from lab.stages.results.last_screen import deciding_warnings, free_rows, note_lines, render_last_screen, wrapped
 
 CELLS_SIDE_BY_SIDE: Final = 5
-_IN_CONCLUSION: Final = (RemarkKind.VENDOR_DIFFERS, RemarkKind.NO_FAULT, *WITHOUT_FAILOVER)
-_LEAST_ROWS_OF_REMARKS: Final = 3
+_IN_CONCLUSION: Final = (WarningKind.VENDOR_DIFFERS, WarningKind.NO_FAULT, *WITHOUT_FAILOVER)
+_LEAST_ROWS_OF_WARNINGS: Final = 3
 """The losses of the single faults give way only if they would leave fewer rows."""
 
 
@@ -23,25 +23,25 @@ def render_text(comparison: Comparison, width: int, last_line: str = "") -> str:
     """Return the causes of the runs that are not valid, then the table with as many rows as fit, and the conclusion.
 
     If the losses of the single faults do not fit, a table of them comes first. The page has the other rows,
-    and the remarks on their figures.
+    and the warnings on their figures.
     """
     comparison = _numbered_if_too_long(comparison, width, last_line)
     ending = _ending(comparison, width, last_line)
     notes = footnotes(comparison)
-    remarks = [shared for shared in notes.remarks if _is_about_main_rows(comparison, shared)]
-    deciding = [shared for shared in deciding_remarks(remarks) if shared.remark.kind not in _IN_CONCLUSION]
+    warnings = [shared for shared in notes.remarks if _is_about_main_rows(comparison, shared)]
+    deciding = [shared for shared in deciding_warnings(warnings) if shared.remark.kind not in _IN_CONCLUSION]
     needed_rows = sum(len(note_lines(shared.render(), width)) for shared in deciding)
     rows = all_rows = list(result_rows(comparison))
     while True:
         table = _titled_table(comparison, rows, width)
         rank = max(row.rank for row in rows)
-        least_room = needed_rows if rank is Rank.FURTHER else min(needed_rows, _LEAST_ROWS_OF_REMARKS)
+        least_room = needed_rows if rank is Rank.FURTHER else min(needed_rows, _LEAST_ROWS_OF_WARNINGS)
         if rank is Rank.MAIN or free_rows(table, ending, width) >= least_room or _is_split(comparison, rows, width):
             break
         rows = _shortened(rows, rank)
-    details = [*notes.causes, *(shared.render(None) for shared in remarks if shared not in deciding)]
+    details = [*notes.causes, *(shared.render(None) for shared in warnings if shared not in deciding)]
     text = render_last_screen(
-        table, ending, details=details, remarks=[shared.render() for shared in deciding], width=width
+        table, ending, details=details, warnings=[shared.render() for shared in deciding], width=width
     )
     of_faults = [number for number, row in enumerate(all_rows) if row.rank is Rank.OF_FAULT and row not in rows]
     if not (of_faults and any(cell.runs_with_loss for cell in comparison.cells)):
@@ -72,12 +72,12 @@ def _numbered_if_too_long(comparison: Comparison, width: int, last_line: str) ->
     return max(comparison, replace(comparison, cells=numbered), key=room)
 
 
-def _is_about_main_rows(comparison: Comparison, shared: SharedRemark) -> bool:
-    """Return whether a remark adds to the title, and concerns the verdicts or a figure that the screen always has."""
-    remark = shared.remark
-    if remark.kind in (RemarkKind.SYSTEM, RemarkKind.SIMULATED) or remark.text in comparison.announced:
+def _is_about_main_rows(comparison: Comparison, shared: SharedWarning) -> bool:
+    """Return whether a warning adds to the title, and concerns the verdicts or a figure that the screen always has."""
+    warning = shared.remark
+    if warning.kind in (WarningKind.SYSTEM, WarningKind.SIMULATED) or warning.text in comparison.announced:
         return False
-    return remark.kind is RemarkKind.MACHINE or not remark.figures or set(remark.figures) != {Subject.RATE}
+    return warning.kind is WarningKind.MACHINE or not warning.figures or set(warning.figures) != {Subject.RATE}
 
 
 def _shortened(rows: Sequence[ResultRow], rank: Rank) -> list[ResultRow]:

@@ -7,8 +7,8 @@ from enum import IntEnum
 from itertools import zip_longest
 from typing import Final
 
-from checkers.results.remarks import Figure as Subject
-from checkers.results.remarks import SharedRemark
+from checkers.results.result_warnings import Figure as Subject
+from checkers.results.result_warnings import SharedWarning
 from lab.batch.comparison.conclusion import Standing, standing_of
 from lab.batch.comparison.figures import (
     DOWNTIME,
@@ -45,19 +45,19 @@ class ResultRow:
     name: str
     texts: Row
     rank: Rank = Rank.MAIN
-    subject: Subject | None = None  # remarks name it so
+    subject: Subject | None = None  # warnings name it so
     verdicts: Row = ()
 
 
-def numbered_remarks(comparison: Comparison, rows: Sequence[ResultRow]) -> dict[int, SharedRemark]:
-    """Return the remarks on which some of these rows depend, by the numbers with which the rows refer to them."""
+def numbered_warnings(comparison: Comparison, rows: Sequence[ResultRow]) -> dict[int, SharedWarning]:
+    """Return the warnings on which some of these rows depend, by the numbers with which the rows refer to them."""
     subjects = {row.subject for row in rows}
     return dict(enumerate((one for one in footnotes(comparison).remarks if subjects & {*one.remark.figures}), 1))
 
 
-def references(remarks: Mapping[int, SharedRemark], row: ResultRow) -> str:
-    """Return the numbers of the remarks on which a row depends, such as `` [2, 3]``."""
-    numbers = [str(number) for number, shared in remarks.items() if row.subject in shared.remark.figures]
+def references(warnings: Mapping[int, SharedWarning], row: ResultRow) -> str:
+    """Return the numbers of the warnings on which a row depends, such as `` [2, 3]``."""
+    numbers = [str(number) for number, shared in warnings.items() if row.subject in shared.remark.figures]
     return f" [{', '.join(numbers)}]" if numbers else ""
 
 

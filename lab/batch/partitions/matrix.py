@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from checkers.results.remarks import Figure, RemarkKind
+from checkers.results.result_warnings import Figure, WarningKind
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import Examine
 from lab.batch.origin import Origin
@@ -29,7 +29,7 @@ from lab.stages.results.outcome import Outcome
 
 USUAL_OVERHEAD_S: Final = 30.0
 """The start, the warm-up and the drain of a real run, until one has ended."""
-_ANSWERED_BY_CELLS: Final = (RemarkKind.NO_FAILOVER, RemarkKind.NO_FAILOVER_NEEDED)
+_ANSWERED_BY_CELLS: Final = (WarningKind.NO_FAILOVER, WarningKind.NO_FAILOVER_NEEDED)
 
 Key = tuple[str, str]
 
@@ -142,8 +142,8 @@ def run_matrix(
     unfinished = {*lacking_counts(), *(key for key, ended in failover_runs.items() if not ended)}
 
     def shown_runs(cell: Cell) -> list[CellRun]:
-        of_failover = (_without_remarks(run, of_outages=True) for run in failover_runs.get(cell.key, ()))
-        return [*map(_without_remarks, runs.of(cell)), *of_failover]
+        of_failover = (_without_warnings(run, of_outages=True) for run in failover_runs.get(cell.key, ()))
+        return [*map(_without_warnings, runs.of(cell)), *of_failover]
 
     def figures(cell: TableCell) -> Figures:
         key = cell.cell.key
@@ -178,11 +178,13 @@ def _failover(cell: Cell, ended: Sequence[CellRun], cut: NamedCut, cluster: Clus
     return _Failover(further, partial(cluster.with_failover, cut, group))
 
 
-def _without_remarks(run: CellRun, *, of_outages: bool = False) -> CellRun:
-    """Return a run without the remarks that its cell answers, and without those `of_outages` that it does not show."""
+def _without_warnings(run: CellRun, *, of_outages: bool = False) -> CellRun:
+    """Return a run without the warnings that its cell answers, and without those `of_outages` that it does not show."""
     kept = [one for one in run.outcome.remarks if one.kind not in _ANSWERED_BY_CELLS]
     if of_outages:
-        kept = [one for one in kept if one.kind is not RemarkKind.AFTER_ELECTION and Figure.DOWNTIME not in one.figures]
+        kept = [
+            one for one in kept if one.kind is not WarningKind.AFTER_ELECTION and Figure.DOWNTIME not in one.figures
+        ]
     return replace(run, outcome=dataclasses.replace(run.outcome, remarks=tuple(kept)))
 
 

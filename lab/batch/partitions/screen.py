@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.results.fault_course import AfterElection
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from checkers.text.formatting import listed
 from checkers.text.tables import GAP, column_widths, render_columns, render_fitted
 from lab.batch.partitions.answer import answer, shortened
@@ -38,7 +38,7 @@ ISOLATION_NOTE: Final = (
     "isolate-leader also cuts the clients off the leader; its match in `lab assess` is pause-leader. The assessment's "
     "isolate-leader leaves them connected, as split-clients does for half of them."
 )
-_BELOW_TABLE: Final = (RemarkKind.PLANTED_FLAWS, RemarkKind.MACHINE, RemarkKind.VENDOR_DIFFERS)
+_BELOW_TABLE: Final = (WarningKind.PLANTED_FLAWS, WarningKind.MACHINE, WarningKind.VENDOR_DIFFERS)
 _LEAST_ANSWER_ROWS: Final = 4
 _LONGEST_LIST_IN_NOTE: Final = 50
 
@@ -210,8 +210,8 @@ def render_matrix(matrix: Matrix, page: Path, width: int = COLUMNS) -> str:
     interruption = ["Interrupted; the same command continues from here."] * matrix.is_interrupted
     expectations = matrix.table.expectation_lines()
     before_answer = [*interruption, *expectations, f"page: {page}"]
-    remarks = matrix.table.footnotes.remarks
-    limits = [*timer_notes(matrix), *(shared.render() for shared in remarks if shared.remark.kind in _BELOW_TABLE)]
+    warnings = matrix.table.footnotes.remarks
+    limits = [*timer_notes(matrix), *(shared.render() for shared in warnings if shared.remark.kind in _BELOW_TABLE)]
     room = free_rows([line for text in limits for line in note_lines(text, width)], before_answer, width)
     *answers, paragraph = _answers(matrix, width)
     tables = list(_tables(matrix, width))
@@ -223,8 +223,8 @@ def render_matrix(matrix: Matrix, page: Path, width: int = COLUMNS) -> str:
         details=[
             *(answer(matrix) if expectations else ()),
             *matrix.table.footnotes.causes,
-            *(shared.render() for shared in remarks if shared.remark.kind not in _BELOW_TABLE),
+            *(shared.render() for shared in warnings if shared.remark.kind not in _BELOW_TABLE),
         ],
-        remarks=[*limits, *matrix.limits, *further_notes(matrix)],
+        warnings=[*limits, *matrix.limits, *further_notes(matrix)],
         width=width,
     )

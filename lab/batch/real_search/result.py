@@ -16,7 +16,7 @@ from checkers.declarations.check_names import name_of
 from checkers.explanation.losses.counted_losses import LOST_MESSAGES
 from checkers.node_logs.kinds import is_warning, kind_of_line
 from checkers.results.reasons import SentenceKind
-from checkers.results.remarks import SharedRemark, shared_remarks
+from checkers.results.result_warnings import SharedWarning, shared_warnings
 from checkers.results.summary import LoggedKind
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_tables
@@ -167,7 +167,7 @@ class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
     tried: Tried
     page: str
     accepted: tuple[FailureGroup, ...] = ()  # one for each accepted defect that came; they are not shrunk
-    typed_remarks: tuple[SharedRemark, ...] = ()
+    typed_remarks: tuple[SharedWarning, ...] = ()
 
     @property
     def has_enough_verdicts(self) -> bool:
@@ -214,7 +214,7 @@ def result_of(
         accepted=tuple(accepted),
         tried=_tried(runs, scope or Scope()),
         page=str(folder / PAGE),
-        typed_remarks=shared_remarks((f"seed {run.seed}", run.outcome.remarks) for run in judged),
+        typed_remarks=shared_warnings((f"seed {run.seed}", run.outcome.remarks) for run in judged),
     )
 
 

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from checkers.declarations.check_names import name_of
-from checkers.results.remarks import SharedRemark, shared_remarks
+from checkers.results.result_warnings import SharedWarning, shared_warnings
 from checkers.text.escaping import clipped, visible_line
 from lab.batch.admission import simulations_at_once
 from lab.batch.attempts import digest_with_files, plan_digest, short_digest
@@ -88,7 +88,7 @@ class SearchResult:
     findings: list[FailedSeed] = field(default_factory=list)
     smallest: FailedSeed | None = None
     real: RealTry | None = None
-    typed_remarks: tuple[SharedRemark, ...] = ()
+    typed_remarks: tuple[SharedWarning, ...] = ()
 
     @property
     def exit_code(self) -> ExitCode:
@@ -161,7 +161,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
                 trials = search.search(seeds, plan_of, found, go_on=options.keep_going, within=options.within)
             finally:
                 result.verdicts.update(trial.verdict for trial in search.tried)
-                result.typed_remarks = shared_remarks((f"seed {trial.seed}", trial.remarks) for trial in search.tried)
+                result.typed_remarks = shared_warnings((f"seed {trial.seed}", trial.remarks) for trial in search.tried)
                 result.seeds_an_hour = search.seeds_an_hour
             if (failure := next((trial for trial in trials if trial.verdict == "invalid"), None)) is not None:
                 plan = plan_of(failure.seed)
@@ -209,7 +209,7 @@ def render_text(result: SearchResult) -> str:
     count = result.verdicts.total()
     rate = f", {result.seeds_an_hour:,} an hour" if result.seeds_an_hour else ""
     lines = [f"{render_counts(result.verdicts)} of {count:,} simulated seed{'s' * (count != 1)}{rate}"]
-    lines += [visible_line(remark.render()) for remark in result.typed_remarks]
+    lines += [visible_line(warning.render()) for warning in result.typed_remarks]
     findings = sorted(result.findings, key=lambda finding: finding.verdict not in FAILURES)
     for finding in findings[:LISTED]:
         lines += ["", _render_finding(finding), f"  {finding.repeat}"]

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from checkers.report.terminal import extent_text, is_same_outage, is_unnoticeable, served_until_text
 from checkers.results.fault_row import FaultRow
-from checkers.results.remarks import Figure, marked
+from checkers.results.result_warnings import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
 from checkers.results.summary import (
     IDLE_CELL,

@@ -7,7 +7,7 @@ from checkers.report.terminal import (
     count_label,
 )
 from checkers.results.figure_names import LAB_WAIT, LONG_WAIT_MS, UNDISTURBED_SEND, quantile_ms
-from checkers.results.remarks import Figure, marked
+from checkers.results.result_warnings import Figure, marked
 from checkers.results.summary import Summary, outage_text
 from checkers.results.verdict import ALLOWED, MEASURED, Validity, Verdict
 from checkers.text.formatting import many

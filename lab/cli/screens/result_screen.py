@@ -24,7 +24,7 @@ from checkers.report.terminal import (
 )
 from checkers.results.figure_names import UNKNOWN
 from checkers.results.reasons import SentenceKind, texts_of
-from checkers.results.remarks import MARK, Remark, RemarkKind, is_remarked
+from checkers.results.result_warnings import MARK, ResultWarning, WarningKind, is_remarked
 from checkers.results.summary import LoggedKind, Summary, undelivered_text
 from checkers.results.verdict import Validity, Verdict
 from checkers.text.escaping import visible, visible_line
@@ -71,9 +71,9 @@ class _Layout:
     promise_rows: int | None = PROMISE_ROWS
     has_measurements: bool = False
     has_blank_lines: bool = True
-    is_brief: bool = False  # shortens the remarks, and the evidence of a known defect
+    is_brief: bool = False  # shortens the warnings, and the evidence of a known defect
     is_minimal: bool = False  # also leaves out the lines that only name a fault's nodes, and a defect's log lines
-    is_folded: bool = False  # only counts the remarks on measurements, and shortens the description of a defect
+    is_folded: bool = False  # only counts the warnings on measurements, and shortens the description of a defect
     course_rows: int = COURSE_ROWS
     has_long_reasons: bool = False  # gives each shown finding of a check up to LONG_SENTENCE_ROWS
     quotation_rows: int = 1
@@ -88,7 +88,7 @@ _LAYOUTS: Final = (
     _Layout(SENTENCE_ROWS, has_blank_lines=False, is_brief=True, is_minimal=True),
 )
 _FOLDED_LAYOUTS: Final = tuple(replace(layout, is_folded=True) for layout in _LAYOUTS if layout.is_brief)
-"""The last resort on a terminal. A log keeps every remark, since its reader may not have the run's folder."""
+"""The last resort on a terminal. A log keeps every warning, since its reader may not have the run's folder."""
 
 
 def result_text(verdict: Verdict, folder: RunDir | None, *, verbose: bool = False, expected: str = "") -> str:
@@ -153,7 +153,7 @@ def _in_phrases(summary: Summary, verdict: Verdict) -> Summary:
 
 
 class _Result:
-    """The parts of one result. A sentence that is also a remark stands among the remarks alone."""
+    """The parts of one result. A sentence that is also a warning stands among the warnings alone."""
 
     def __init__(
         self, verdict: Verdict, summary: Summary, screen: Screen, expected: str, details: Sequence[str] | None
@@ -164,7 +164,7 @@ class _Result:
         self.screen = screen
         self.expected = expected
         self.headline, *why = summary.why or (verdict.headline,)
-        self.remarks = [remark for remark in verdict.remarks if remark.text != self.headline]
+        self.remarks = [warning for warning in verdict.remarks if warning.text != self.headline]
         self.why = [text for text in why if not is_remarked(text, self.remarks)]
         self.example = example_lines(summary.operations) if verdict.valid is Validity.INVALID else []
         self.courses = _course_texts(summary)
@@ -230,27 +230,27 @@ class _Result:
         """Return the verdict with its first sentence."""
         valid = self.verdict.valid
         simulated = " (simulated)" if self.verdict.simulated else ""
-        is_remark = len(self.remarks) < len(self.verdict.remarks)
+        is_warning = len(self.remarks) < len(self.verdict.remarks)
         text = f"{valid.word}{simulated}: {self.headline}"
-        rows = SENTENCE_ROWS if self.details is None and not is_remark else None
+        rows = SENTENCE_ROWS if self.details is None and not is_warning else None
         if self.is_history_broken:
             text, rows = re.sub(rf"[\d,]+ × {BROKEN_HISTORY}(: |; for example: )", "", text), LONG_SENTENCE_ROWS
         first, *others = self.screen.wrapped(text, rows=rows)
         return [first.replace(valid.word, self.screen.styled(valid.word, fg=COLOUR[valid], bold=True), 1), *others]
 
     def rows_about_machine(self) -> int:
-        """Return how many rows the remarks on the machine take."""
-        texts = [remark.footnote for remark in self.remarks if remark.kind is RemarkKind.MACHINE]
+        """Return how many rows the warnings on the machine take."""
+        texts = [warning.footnote for warning in self.remarks if warning.kind is WarningKind.MACHINE]
         return sum(len(self.screen.wrapped(text, " " * NAME_COLUMNS)) for text in texts)
 
     def _head(self) -> list[str]:
         undelivered = undelivered_text(self.summary)
-        texts = [undelivered, *(remark.text for remark in self.remarks if self._leads(remark))]
+        texts = [undelivered, *(warning.text for warning in self.remarks if self._leads(warning))]
         return self.verdict_lines() + [line for text in texts if text for line in self.screen.wrapped(text)]
 
-    def _leads(self, remark: Remark) -> bool:
-        """Tell whether a remark stands right below the verdict: an outage that a valid run has had."""
-        return bool(self.verdict.valid) and remark.kind in (RemarkKind.UNOWED_OUTAGE, RemarkKind.AFTER_ELECTION)
+    def _leads(self, warning: ResultWarning) -> bool:
+        """Tell whether a warning stands right below the verdict: an outage that a valid run has had."""
+        return bool(self.verdict.valid) and warning.kind in (WarningKind.UNOWED_OUTAGE, WarningKind.AFTER_ELECTION)
 
     def _more_text(self, *, shown: Sequence[str], hidden: Sequence[str]) -> str:
         """Say what `lab show` adds, with the failed checks whose reasons are all among the `hidden` ones."""
@@ -278,7 +278,7 @@ class _Result:
         return lines + [line for text in self.verdict.needed_releases for line in screen.wrapped(text, "  ")]
 
     def _footer(self, more_rows: Rows, layout: _Layout, *, has_marks: bool) -> list[str]:
-        """Return the last lines: the promise, linearizability, the remarks, `more_rows`, and the report."""
+        """Return the last lines: the promise, linearizability, the warnings, `more_rows`, and the report."""
         verdict, summary = self.verdict, self.summary
         lines = []
         if verdict.valid and verdict.promise:  # a valid verdict states what exactly was promised and kept
@@ -287,7 +287,7 @@ class _Result:
         if summary.linearizable is not None:
             line = visible_line(summary.linearizable.render_in_words())
             lines += wrap(line, self.screen.columns, " " * NAME_COLUMNS, first="", breaks_words=True)
-        lines += self._labelled("remarks", self._remark_lines(layout, has_marks=has_marks))
+        lines += self._labelled("remarks", self._warning_lines(layout, has_marks=has_marks))
         differences = None if layout.is_folded and layout.is_minimal else verdict.vendor_differences
         rows: Rows = {"try it": differences.command if differences else None}
         rows["assumed"] = None if layout.is_brief and not verdict.valid else claims_text(verdict)
@@ -301,26 +301,26 @@ class _Result:
             lines += self._labelled(name, [visible(_with_relative_path(text))] if text else [])
         return lines
 
-    def _remark_lines(self, layout: _Layout, *, has_marks: bool) -> list[str]:
-        """Render the remarks. One is cut only as the last resort of a failed result, and never one about the machine,
+    def _warning_lines(self, layout: _Layout, *, has_marks: bool) -> list[str]:
+        """Render the warnings. One is cut only as the last resort of a failed result, and never one about the machine,
         which may be the result's cause. That one gets its asterisk only if a figure on the screen refers to it."""
         indent = " " * NAME_COLUMNS
         lines = []
         folded = []
-        for remark in self.remarks:
-            if self._leads(remark):
+        for warning in self.remarks:
+            if self._leads(warning):
                 continue
-            if remark.kind is RemarkKind.MACHINE:
-                lines += self.screen.wrapped(remark.footnote if has_marks else remark.text, indent)
-            elif layout.is_folded and remark.figures:
-                folded.append(remark)
+            if warning.kind is WarningKind.MACHINE:
+                lines += self.screen.wrapped(warning.footnote if has_marks else warning.text, indent)
+            elif layout.is_folded and warning.figures:
+                folded.append(warning)
             else:
-                is_too_long = layout.is_brief and len(self.screen.wrapped(remark.text, indent)) > SENTENCE_ROWS
-                text = (remark.general_text or remark.text) if is_too_long else remark.text
+                is_too_long = layout.is_brief and len(self.screen.wrapped(warning.text, indent)) > SENTENCE_ROWS
+                text = (warning.general_text or warning.text) if is_too_long else warning.text
                 may_be_cut = layout.is_folded and not self.verdict.valid
                 lines += self.screen.wrapped(text, indent, SENTENCE_ROWS if may_be_cut else None)
         if folded:
-            figures = listed(sorted({figure.value for remark in folded for figure in remark.figures}))
+            figures = listed(sorted({figure.value for warning in folded for figure in warning.figures}))
             lines += self.screen.wrapped(f"lab show has {many(len(folded), 'remark')} on the {figures}.", indent)
         return lines
 

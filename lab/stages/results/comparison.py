@@ -137,7 +137,7 @@ class RunComparison:
 
     @property
     def footnotes(self) -> Footnotes:
-        """The causes and remarks of the runs, which are labelled A and B."""
+        """The causes and warnings of the runs, which are labelled A and B."""
         return footnotes_of((letter, run.outcome) for letter, run in zip("AB", self.runs, strict=True))
 
     def to_json(self) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.results.remarks import Figure, marked
+from checkers.results.result_warnings import Figure, marked
 from checkers.safe_files import read_regular, replace_file
 from lab.recording.rundir import RunDir
 from lab.stages.results.formatting import recovery
@@ -88,7 +88,7 @@ class StoredRun(msgspec.Struct, frozen=True, kw_only=True):
             "undecided": outcome.undecided,
             "rto_s": outcome.rto_s,
             "why": outcome.why[:1],
-            "remarks": [remark.to_json() for remark in outcome.remarks],
+            "remarks": [warning.to_json() for warning in outcome.remarks],
             "seed": outcome.seed,
             "folder": str(folder),
             "report": str(RunDir(folder).report) if self.reported else None,

@@ -15,7 +15,7 @@ from checkers.results.fault_course import FaultCourse
 from checkers.results.fault_row import Period
 from checkers.results.older_verdicts import missing_values
 from checkers.results.reasons import SentenceKind, texts_of
-from checkers.results.remarks import is_remarked
+from checkers.results.result_warnings import is_remarked
 from checkers.results.summary import RECOVERY_VERSION, Interval, Summary
 from checkers.safe_files import read_regular
 from lab.recording.phases import Phases

@@ -114,13 +114,13 @@ def comparison_text(comparison: RunComparison, width: int | None = None) -> str:
 
 
 def _footnotes_of_both(comparison: RunComparison) -> Footnotes:
-    """Return the footnotes with the runs that each remark concerns. If only one run has failed, the other gets a line
+    """Return the footnotes with the runs that each warning concerns. If only one run has failed, the other gets a line
     with its verdict, too."""
     footnotes = comparison.footnotes
     runs = zip("AB", comparison.runs, strict=True)
     valid = [f"{letter}: valid: {run.outcome.reason}" for letter, run in runs if run.outcome.verdict == "valid"]
     causes = tuple(sorted((*footnotes.causes, *valid))) if footnotes.causes else ()
-    return Footnotes(causes, tuple(replace(remark, concerns_all=False) for remark in footnotes.remarks))
+    return Footnotes(causes, tuple(replace(warning, concerns_all=False) for warning in footnotes.remarks))
 
 
 def _cells(run: StoredRun, now: datetime, name_prefix: str) -> tuple[str, ...]:

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.judging.judgement import judge
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from checkers.results.verdict import Validity
 from lab.cli.screens.result_screen import result_text
 from tests.unit.checkers.check_scripts import Script
@@ -54,7 +54,7 @@ def test_an_outage_is_undecided_if_the_group_was_able_to_serve(cluster, steps, r
 @pytest.mark.parametrize(("outage", "is_named"), [(OUTAGE, True), ("load until 25 s", False)])
 def test_a_remark_names_the_outage_under_a_fault_of_unknown_strength(outage, is_named, tmp_path):
     verdict = verdict_about(tmp_path, "", f"inject starve broker-a-0; {outage}; heal starve")
-    assert any(remark.kind is RemarkKind.UNOWED_OUTAGE for remark in verdict.remarks) == is_named
+    assert any(warning.kind is WarningKind.UNOWED_OUTAGE for warning in verdict.remarks) == is_named
 
 
 def test_failed_sends_show_an_outage_even_if_they_name_no_queue(tmp_path):
@@ -78,9 +78,9 @@ def test_a_run_that_waives_the_check_is_judged_until_its_first_fault(steps, is_j
 def test_the_line_below_a_valid_verdict_names_the_outage_that_was_not_judged(tmp_path):
     judged = verdict_about(tmp_path, "", f"inject starve broker-a-0; {OUTAGE}; heal starve")
     verdict = replace(judged, valid=Validity.VALID, why=("All messages are there.",), told=(), sentences=())
-    (remark,) = (remark for remark in verdict.remarks if remark.kind is RemarkKind.UNOWED_OUTAGE)
+    (warning,) = (warning for warning in verdict.remarks if warning.kind is WarningKind.UNOWED_OUTAGE)
     below = next(line for line in result_text(verdict, None).splitlines()[:4] if line.startswith("Sends"))
-    assert remark.text.startswith(below)
+    assert warning.text.startswith(below)
 
 
 @pytest.mark.parametrize(("are_repeated", "result"), [(True, "unknown"), (False, "valid")])

@@ -8,7 +8,7 @@ import pytest
 from checkers.judging.judgement import judge
 from checkers.report.first_screen import first_screen
 from checkers.report.html import outage_bands
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from checkers.results.verdict import Validity
 from lab.batch.suite_table import render_outcome
 from lab.cli.screens.output_device import Screen
@@ -38,8 +38,8 @@ def judged(refusing=QUEUES, outages=((4, 18),), bounds=None):
     return judge(story.events, only=["C14"])
 
 
-def remarks_on_outages(verdict):
-    return [remark for remark in verdict.remarks if remark.kind is RemarkKind.OUTAGE_WITHOUT_FAULT]
+def warnings_on_outages(verdict):
+    return [warning for warning in verdict.remarks if warning.kind is WarningKind.OUTAGE_WITHOUT_FAULT]
 
 
 @pytest.mark.parametrize(("refusing", "affected"), [(QUEUES, "topic"), (QUEUES[1:], "some-sends")])
@@ -49,7 +49,7 @@ def test_rto_s_is_the_outage_before_the_first_fault(refusing, affected):
     assert outage["down"]["affected"] == affected
     assert verdict.summary.rto_s == tuple(outage["rto"]) == pytest.approx((14, 14), abs=0.3)
     assert verdict.fault_rows[0].rto["rto"] == pytest.approx([1, 1], abs=0.5)
-    assert len(remarks_on_outages(verdict)) == 1
+    assert len(warnings_on_outages(verdict)) == 1
 
 
 def test_the_terminal_the_report_and_a_suite_show_the_outage_of_one_queue():
@@ -83,4 +83,4 @@ def test_a_few_failed_sends_change_no_figure(outages):
     verdict = judged(outages=outages)
     assert verdict.summary.rto_s == tuple(verdict.fault_rows[0].rto["rto"])
     assert "outages_without_fault" not in verdict.to_json()
-    assert remarks_on_outages(verdict) == []
+    assert warnings_on_outages(verdict) == []

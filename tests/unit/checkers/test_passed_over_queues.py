@@ -3,7 +3,7 @@
 import pytest
 
 from checkers.judging.judgement import judge
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.raft import declared_story
 from tests.unit.checkers.story import MS, value
@@ -60,7 +60,7 @@ def stalls(verdict):
 
 
 def untested(verdict):
-    return [one.text for one in verdict.remarks if one.kind is RemarkKind.UNTESTED and "partition" in one.text]
+    return [one.text for one in verdict.remarks if one.kind is WarningKind.UNTESTED and "partition" in one.text]
 
 
 def in_turn(second, waiting):

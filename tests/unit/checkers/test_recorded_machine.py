@@ -9,15 +9,15 @@ from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.soundness.disturbed_runs import disturbed_faults, lack_of_load_text
 from checkers.checks.soundness.history_sound import check_history_sound
 from checkers.checks.soundness.processes_healthy import check_process_health
-from checkers.explanation.remarks.machine_remark import machine_remark
 from checkers.explanation.unmet_gates import unmet_gate_reasons
+from checkers.explanation.warnings.machine_warning import machine_warning
 from checkers.facts.facts import gather
 from checkers.facts.machine.overload import Bottleneck, BoundDoubts, shortfall_of
 from checkers.facts.observations import sampling_gaps
 from checkers.judging.judgement import judge
 from checkers.judging.run_exemptions import judge_with_stalls
 from checkers.results.exemptions import ExemptionKind
-from checkers.results.remarks import Figure, RemarkKind
+from checkers.results.result_warnings import Figure, WarningKind
 from checkers.results.verdict import Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory
 
@@ -65,7 +65,7 @@ def test_a_silence_in_a_stall_is_excused_with_its_evidence(kind):
     (exemption,) = record.excuses
     assert (record.valid, exemption.kind) == (Validity.VALID, ExemptionKind.MACHINE_STALL)
     assert exemption.evidence == (facts.history.lab("machine-stall")[0].index,)
-    assert machine_remark(facts).figures == (Figure.LATENCY, Figure.RATE)
+    assert machine_warning(facts).figures == (Figure.LATENCY, Figure.RATE)
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,7 @@ def test_a_kill_for_lack_of_memory_is_undecided_unless_the_node_has_grown(killed
     run.noted("node-samples", node=A, incarnation=1, t=[0, 4 * SECOND], private=[30 << 20, last_mb << 20])
     facts = run.until(20).facts()
     assert check_process_health(facts).valid is valid
-    assert bool(machine_remark(facts).text) is (last_mb == 35)
+    assert bool(machine_warning(facts).text) is (last_mb == 35)
 
 
 @pytest.mark.parametrize(("until", "severity"), [(6.8, Severity.VIOLATION), (9, Severity.UNDECIDED)])
@@ -191,8 +191,8 @@ def test_a_pause_does_not_explain_the_latency_of_later_sends(slow_until, valid):
 
 def test_one_remark_has_the_pause_and_the_overload():
     verdict = judge(Run(rate=50.0).until(6).stalled(9).until(20).facts().history)
-    (remark,) = (remark for remark in verdict.remarks if remark.kind is RemarkKind.MACHINE)
-    assert remark.figures == tuple(Figure)
+    (warning,) = (warning for warning in verdict.remarks if warning.kind is WarningKind.MACHINE)
+    assert warning.figures == tuple(Figure)
     assert [str(verdict).count(words) for words in ("was paused", "Overloaded")] == [1, 1]
 
 
@@ -213,7 +213,7 @@ def test_only_a_measured_bottleneck_is_named(reading, bottleneck):
     run.noted("machine-cpu", quota=0.5, **reading).noted("node-samples", node="x", t=[0, 10 * SECOND], cpu_s=[0, 1])
     facts = run.facts()
     assert shortfall_of(facts).bottleneck is bottleneck
-    assert (Figure.LATENCY in machine_remark(facts).figures) is bool(reading)
+    assert (Figure.LATENCY in machine_warning(facts).figures) is bool(reading)
     assert bool(BoundDoubts(facts).text(0, 5 * SECOND, excess_s=1)) is (bottleneck is Bottleneck.QUOTA)
 
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from checkers.declarations.claims import Claims
-from checkers.explanation.remarks import run_remarks
+from checkers.explanation.warnings import run_warnings
 from checkers.facts.faults.restarts import Roll
 from checkers.results.reasons import SentenceKind
 
@@ -23,7 +23,7 @@ ON = {"appendonly": "yes"}
     ],
 )
 def test_a_roll_or_the_advice_gets_one_warning(rolled, steps, advised, kinds, monkeypatch):
-    monkeypatch.setattr(run_remarks, "rolls", lambda _: [Roll(id="f1", settings=rolled, steps=steps)])
+    monkeypatch.setattr(run_warnings, "rolls", lambda _: [Roll(id="f1", settings=rolled, steps=steps)])
     meta = SimpleNamespace(claims=Claims(restart_hazards={"appendonly=yes": "it starts empty"}))
-    sentences = run_remarks.restart_hazard_sentences(SimpleNamespace(history=SimpleNamespace(meta=meta)), advised)
+    sentences = run_warnings.restart_hazard_sentences(SimpleNamespace(history=SimpleNamespace(meta=meta)), advised)
     assert [sentence.kind for sentence in sentences] == kinds

@@ -3,7 +3,7 @@
 import pytest
 
 from checkers.judging.judgement import judge
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.unit.checkers.cluster_story import ClusterStory
 
 OLD, NEW = "broker-a-0", "broker-a-1"
@@ -28,5 +28,5 @@ def test_the_second_failover_counts_from_the_second_fault(serves_between):
     first, second = (fault.course.after_election for fault in verdict.fault_rows)
     assert first is None
     assert (second.leader, second.until_election_s) == (OLD, pytest.approx(9, abs=0.5))
-    (text,) = (one.text for one in verdict.remarks if one.kind is RemarkKind.AFTER_ELECTION)
+    (text,) = (one.text for one in verdict.remarks if one.kind is WarningKind.AFTER_ELECTION)
     assert f"{OLD} became" in text

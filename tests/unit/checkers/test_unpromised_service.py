@@ -4,7 +4,7 @@ import pytest
 
 from checkers.checks.service.progress_with_quorum import check_unpromised_service
 from checkers.checks.service.unowed_outages import REPEATED_FAULTS, UNOWED_OUTAGES
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.unit.checkers.check_scripts import Script
 
 PAIR = 'run clients=["client-1"] name_servers=["namesrv-1","namesrv-2"]'
@@ -109,4 +109,4 @@ def test_a_run_that_waives_the_check_names_a_long_outage_after_a_fault(tmp_path,
     script = Script(tmp_path, "progress-with-quorum")
     script.do(f"{PAIR} not_applicable.C15=unknown; load until 5 s; inject kill broker-a-0; heal kill")
     script.do(f"load until {until_s} s: failed; load until 45 s; drain")
-    assert [remark.kind for remark in script.verdict("").remarks].count(RemarkKind.UNOWED_OUTAGE) == count
+    assert [warning.kind for warning in script.verdict("").remarks].count(WarningKind.UNOWED_OUTAGE) == count

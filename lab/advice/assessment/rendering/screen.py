@@ -9,7 +9,7 @@ from checkers.document.terminal import screen_width, to_terminal
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.advice.assessment.conclusions.table import row_result
-from lab.advice.assessment.rendering import first_screen, phrases, programs, run_remarks, summary
+from lab.advice.assessment.rendering import first_screen, phrases, programs, run_warnings, summary
 from lab.advice.assessment.rendering.advice import brief_advice_blocks
 from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists, mode_choices
 from lab.advice.assessment.rendering.differences import differing_settings
@@ -34,7 +34,7 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
     """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths. The summary and the
     verdict come last, so that they stay visible. With `verbose`, all sections of the page come first."""
     page = Command(str(_relative_path(assessment.page)) if assessment.page else "", "page")
-    warnings = [] if verbose else run_remarks.machine_warnings(assessment)
+    warnings = [] if verbose else run_warnings.machine_warnings(assessment)
     blocks = [
         *(_verbose_blocks(assessment) if verbose else _brief_blocks(assessment)),
         Section("Note", [prose_items([*first_screen.cautions(assessment), *warnings])]),

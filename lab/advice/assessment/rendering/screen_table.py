@@ -52,15 +52,15 @@ def events_table(
         cause = cause_line(row, settings, defects) if _is_failure(row) else ""
         recoveries = [] if sums_recoveries else recovery_texts(row)
         duplicates = "" if sums_duplicates else phrases.duplicates_text(row)
-        remarks = [Paragraph(text) for text in (cause, *recoveries, samples_text(row), duplicates)]
-        table_rows.append(TableRow((row.event, *row_cells(row)), remarks))
+        warnings = [Paragraph(text) for text in (cause, *recoveries, samples_text(row), duplicates)]
+        table_rows.append(TableRow((row.event, *row_cells(row)), warnings))
 
     below = [
         *_footnotes(parts.shown),
         *_further_outage_texts(rows),
         longest_recovery_text(recovering) if sums_recoveries else "",
         _total_duplicates_text(duplicating) if sums_duplicates else "",
-        *(f"{', '.join(events)}: {remark}" for remark, events in _events_by_remark(parts.shown, settings).items()),
+        *(f"{', '.join(events)}: {warning}" for warning, events in _events_by_warning(parts.shown, settings).items()),
         *(f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure),
         *_folded_texts(parts),
         samples_legend(rows),
@@ -97,7 +97,7 @@ def _is_failure(row: Row) -> bool:
     return phrases.shown_row(row).tone == "invalid"
 
 
-def _events_by_remark(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> dict[str, list[str]]:
+def _events_by_warning(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> dict[str, list[str]]:
     """Return the names of the events without a result, by the sentence that says why. That is often the same for many,
     so it stands once below the table."""
     events: dict[str, list[str]] = {}

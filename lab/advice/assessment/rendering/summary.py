@@ -15,7 +15,7 @@ from lab.advice.assessment.conclusions.verdict import (
     candidate_standing,
     headline_facts,
 )
-from lab.advice.assessment.rendering import run_remarks
+from lab.advice.assessment.rendering import run_warnings
 from lab.advice.assessment.rendering.known_losses import defect_texts, unavoidable_loss_texts, upgrade_texts
 from lab.advice.assessment.rendering.phrases import events_phrase, quoted, when_clause
 from lab.advice.assessment.rendering.steps import effect_paragraph
@@ -225,7 +225,7 @@ def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
     the known losses without a remedy, and what the lab never tries. Empty lists are left out."""
     lists = {
         "For all candidates": _shared_notes(assessment),
-        run_remarks.TITLE: run_remarks.remark_lines(assessment),
+        run_warnings.TITLE: run_warnings.warning_lines(assessment),
         "Known losses without a remedy, from other tests of the lab": unavoidable_loss_texts(assessment),
         "Reproduced by the lab for this release and topology": defect_texts(assessment),
         untried.TITLE: [*untried.UNTRIED],

@@ -79,11 +79,13 @@ def _finding_lines(entry: Entry, style: Style) -> Iterator[str]:
     yield from _other_place_lines(entry, style)
     yield from _topic_lines(entry, style)
     for effect in finding.effects or [finding.cost]:
-        yield from _remark_lines("effect", effect)
+        yield from _warning_lines("effect", effect)
     if finding.severity is not Severity.FACT:
         is_rendered = bool(places) and style.sources.is_rendered(places[0]) and not finding.condition
-        yield from _remark_lines("fix, in the chart's values or template" if is_rendered else "fix", _fix_text(finding))
-        yield from _remark_lines("caution", finding.caution)
+        yield from _warning_lines(
+            "fix, in the chart's values or template" if is_rendered else "fix", _fix_text(finding)
+        )
+        yield from _warning_lines("caution", finding.caution)
     if finding.command:
         yield printable(f"  = see it: {finding.command}")
     yield from _also_lines(entry, style)
@@ -99,7 +101,7 @@ def _also_lines(entry: Entry, style: Style) -> Iterator[str]:
             yield from _also_remark(findings, entry, style)
     for kind, count in counts.items():
         if count > OTHER_SENTENCES:
-            yield from _remark_lines("also", f"{count - OTHER_SENTENCES:,} more of {kind}, which --all shows")
+            yield from _warning_lines("also", f"{count - OTHER_SENTENCES:,} more of {kind}, which --all shows")
 
 
 def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> list[str]:
@@ -112,18 +114,18 @@ def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> lis
     has_other_topics = bool(topics) and {*topics} != {*_affected_topics(entry.by_sentence[0])}
     label = f"also, for {many(len(topics), style.noun)} ({places_text(topics, 1)})" if has_other_topics else "also"
     if finding.kind != first.kind:
-        return _remark_lines(label, finding.sentence.removesuffix("."))
+        return _warning_lines(label, finding.sentence.removesuffix("."))
     differs_only_in_fix = finding.sentence == first.sentence and bool(finding.caution) == bool(first.caution)
     if has_other_topics and differs_only_in_fix:
         others = many(len(topics), f"other {style.noun}")
-        return _remark_lines(f"fix for {others} ({places_text(topics, 1)})", _fix_text(finding))
+        return _warning_lines(f"fix for {others} ({places_text(topics, 1)})", _fix_text(finding))
     where = places_text((other.where for other in findings), OTHER_PLACES)
     parts = [problem_text(finding) if has_other_topics else f"{problem_text(finding)} ({where})"]
     if finding.cost != first.cost and finding.problem == first.problem:
         parts.append(finding.cost)
     if finding.change != first.change:
         parts.append(f"fix: {finding.change}")
-    return _remark_lines(label, "; ".join(parts))
+    return _warning_lines(label, "; ".join(parts))
 
 
 def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
@@ -136,10 +138,10 @@ def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
     yield from _heading_lines(NOT_JUDGED, entry)
     yield from _source_lines(finding, style, is_quoted=bool(finding.location and finding.location.key))
     yield from _topic_lines(entry, style)
-    yield from _remark_lines("effect", finding.cost)
+    yield from _warning_lines("effect", finding.cost)
     is_long = len(finding.command) > LONGEST_COMMAND and not style.shows_all
     if finding.severity is not Severity.FACT:
-        yield from _remark_lines("next", finding.change + (" (--all prints the commands)" if is_long else ""))
+        yield from _warning_lines("next", finding.change + (" (--all prints the commands)" if is_long else ""))
     if finding.command and not is_long:
         yield printable(f"  = run: {finding.command}")
 
@@ -154,7 +156,7 @@ def _fix_text(finding: Finding) -> str:
     return finding.change.removesuffix(f"; {finding.caution}") if finding.caution else finding.change
 
 
-def _remark_lines(label: str, text: str) -> list[str]:
+def _warning_lines(label: str, text: str) -> list[str]:
     """Return the wrapped lines "= label: text" below a finding; none for an empty text."""
     return wrap_text(f"{label}: {text}", "  = ", hanging=0) if text else []
 
@@ -195,7 +197,7 @@ def _other_place_lines(entry: Entry, style: Style) -> list[str]:
     lines if there are none."""
     places = [*dict.fromkeys(place for finding in entry.by_sentence[0] for place in _finding_places(finding))][1:]
     titles = (style.sources.title(place) if style.sources.is_rendered(place) else str(place) for place in places)
-    return _remark_lines("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
+    return _warning_lines("also at", places_text(titles, None if style.shows_all else OTHER_PLACES))
 
 
 def _topic_lines(entry: Entry, style: Style) -> list[str]:
@@ -203,7 +205,7 @@ def _topic_lines(entry: Entry, style: Style) -> list[str]:
     topics = _affected_topics(entry.by_sentence[0])
     if not topics or {*topics} == style.all_topics:
         return []
-    return _remark_lines(many(len(topics), style.noun) if len(topics) > 1 else style.noun, places_text(topics, 3))
+    return _warning_lines(many(len(topics), style.noun) if len(topics) > 1 else style.noun, places_text(topics, 3))
 
 
 def _affected_topics(findings: Sequence[Finding]) -> list[str]:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from lab.advice.advisors import ARCHIVED_START
 from lab.advice.brokers.rocketmq.configuration import READER
 from lab.advice.brokers.rocketmq.dump_commands import DUMP_COMMANDS
@@ -63,8 +63,8 @@ class ApacheAdvisor(RocketMQAdvisor):
         }
         return [note for note in applies if applies[note]]
 
-    def noted_remarks(self, plan: Plan) -> tuple[RemarkKind, ...]:
-        return (RemarkKind.ROUTE_POLL, RemarkKind.QUICK_ROUTING) if plan.load.client == "python" else ()
+    def noted_remarks(self, plan: Plan) -> tuple[WarningKind, ...]:
+        return (WarningKind.ROUTE_POLL, WarningKind.QUICK_ROUTING) if plan.load.client == "python" else ()
 
     def light_load_suffices(self, plan: Plan) -> bool:
         return True

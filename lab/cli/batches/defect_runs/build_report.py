@@ -105,7 +105,7 @@ class BuildReport:
 
 
 def _footnotes(results: Sequence[DefectResult]) -> Footnotes:
-    """Return only the remarks of the runs, since the rows say what has failed."""
+    """Return only the warnings of the runs, since the rows say what has failed."""
     runs = ((result.defect.id, run.outcome) for result in results for run in result.tries)
     return Footnotes(remarks=footnotes_of(runs).remarks)
 

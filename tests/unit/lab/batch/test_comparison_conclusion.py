@@ -8,9 +8,9 @@ from click.testing import CliRunner
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.vendor_differences import VendorDifferences
-from checkers.explanation.remarks.run_remarks import NO_FAILOVER
+from checkers.explanation.warnings.run_warnings import NO_FAILOVER
 from checkers.results.fault_row import Period
-from checkers.results.remarks import Figure, Remark, RemarkKind
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from lab.batch.comparison.conclusion import (
     Standing,
     cells_with_shorter_faults,
@@ -31,7 +31,7 @@ from lab.stages.results.outcome import Fault, Outcome
 from lab.stages.results.stored_comparisons import comparison_page
 
 VALID = Outcome(verdict="valid", lost=0, faults=(Fault(title="kill"),))
-BUSY = Remark(RemarkKind.MACHINE, "busy-machine", (Figure.DOWNTIME,))
+BUSY = ResultWarning(WarningKind.MACHINE, "busy-machine", (Figure.DOWNTIME,))
 WEAKER = VendorDifferences(release="Vendor 1", weaker_promises=("does not sync",), defects=(), command=None)
 
 
@@ -97,10 +97,10 @@ def test_a_difference_in_time_needs_separate_ranges(first_s, second_s, remarks, 
 def test_a_cell_is_not_faster_because_its_faults_were_shorter(fault_s, is_ranked):
     def runs(down_s, fault_s, kind):
         fault = Fault(title="pause", injection=Period(2, 2), healing=Period(2 + fault_s, 2 + fault_s))
-        return [replace(VALID, rto_s=(down_s, down_s), faults=(fault,), remarks=(Remark(kind, "remark"),))] * 2
+        return [replace(VALID, rto_s=(down_s, down_s), faults=(fault,), remarks=(ResultWarning(kind, "remark"),))] * 2
 
-    healed = cell(*runs(3, fault_s, RemarkKind.FAULT_LENGTH), value="healed")
-    comparison = Comparison("plan", [0, 1], [healed, cell(*runs(7, 8, RemarkKind.PROLONGED), value="elected")])
+    healed = cell(*runs(3, fault_s, WarningKind.FAULT_LENGTH), value="healed")
+    comparison = Comparison("plan", [0, 1], [healed, cell(*runs(7, 8, WarningKind.PROLONGED), value="elected")])
     assert cells_with_shorter_faults(comparison) == ([] if is_ranked else [healed])
     assert ("than healed" in conclusion(comparison)) is is_ranked
 
@@ -148,8 +148,8 @@ def test_a_fault_that_names_the_master_by_its_node_allows_a_loss(tmp_path):
 @pytest.mark.parametrize("option", ["--vary useReentrantLockWhenPutMessage=true,false", "--vary rate=5,6"])
 def test_a_varied_setting_that_the_servers_ignore_is_a_deciding_remark(option):
     command = f"run {option} --set sendMessageThreadPoolNums=4 --seeds 1 --simulated --dry-run --json"
-    remarks = json.loads(CliRunner().invoke(main, command.split()).stdout)["remarks"]
-    assert any("servers ignore" in remark for remark in remarks) is ("rate" not in option)
+    warnings = json.loads(CliRunner().invoke(main, command.split()).stdout)["remarks"]
+    assert any("servers ignore" in warning for warning in warnings) is ("rate" not in option)
     ignoring = Comparison("plan", [0], [replace(cell(VALID), ignored_keys=["key"])])
     assert "ignore key" in render_text(ignoring, 80).partition("verdict")[2]
 
@@ -198,9 +198,9 @@ def test_an_asynchronous_master_is_not_commended_for_its_luck(tmp_path):
 
 @pytest.mark.parametrize("cell_count", [1, 2, 5])
 def test_the_last_screen_has_the_table_and_the_conclusion(cell_count):
-    remarks = tuple(Remark(kind, f"{kind} " * 9, (Figure.DOWNTIME,)) for kind in RemarkKind)
+    warnings = tuple(ResultWarning(kind, f"{kind} " * 9, (Figure.DOWNTIME,)) for kind in WarningKind)
     faults = tuple(Fault(title=f"fault-{n}", rpo={"rpo_count": [1, 1], "proven": True}) for n in range(9))
-    losing = replace(VALID, verdict="invalid", lost=9, rto_s=(20, 21), faults=faults, remarks=remarks, redelivered=1)
+    losing = replace(VALID, verdict="invalid", lost=9, rto_s=(20, 21), faults=faults, remarks=warnings, redelivered=1)
     cells = [cell(losing, VALID, value=f"LONG_SETTING_{number}") for number in range(cell_count)]
     comparison = Comparison("plan", [0, 1], cells)
     text = render_text(comparison, 80, "page")
@@ -225,8 +225,8 @@ def test_cells_get_numbers_if_their_values_would_push_the_table_off_the_screen()
 def test_a_downtime_says_if_only_a_part_was_down(affected):
     down = {"affected": affected, "span": [1, 26], "silence": [1, 2], "groups": ["broker-a"], "group_count": 2}
     outcome = replace(VALID, rto_s=(25, 25), faults=(Fault(title="kill", rto={"rto": [25, 25], "down": down}),))
-    remarks = footnotes(Comparison("plan", [0], [cell(outcome)])).remarks
-    assert any(Figure.DOWNTIME in one.remark.figures for one in remarks) is (affected != "topic")
+    warnings = footnotes(Comparison("plan", [0], [cell(outcome)])).remarks
+    assert any(Figure.DOWNTIME in one.remark.figures for one in warnings) is (affected != "topic")
     assert ("only broker-a" in render_text(Comparison("plan", [0], [cell(outcome)]), 200)) is (affected == "groups")
 
 

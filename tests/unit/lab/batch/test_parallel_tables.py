@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from checkers.results.remarks import Figure, RemarkKind
+from checkers.results.result_warnings import Figure, WarningKind
 from lab.batch import admission, suite
 from lab.batch.admission import simulations_at_once
 from lab.batch.machine_load import CpuBudget, MachineLoad
@@ -63,8 +63,8 @@ def test_fewer_runs_go_on_at_once_where_company_could_change_the_verdict(argumen
 def test_a_latency_that_was_measured_in_company_is_marked(had_company, simulated, is_marked):
     outcome = Outcome(verdict="valid", simulated=simulated)
     run = CellRun(scenario="", configuration="", seed=1, rate=1, outcome=outcome, had_company=had_company)
-    kinds = [remark.kind for remark in run.shown_outcome.remarks if Figure.LATENCY in remark.figures]
-    assert kinds == [RemarkKind.PARALLEL_RUNS] * is_marked
+    kinds = [warning.kind for warning in run.shown_outcome.remarks if Figure.LATENCY in warning.figures]
+    assert kinds == [WarningKind.PARALLEL_RUNS] * is_marked
 
 
 def test_the_cells_of_a_comparison_take_turns_in_parallel_too(tmp_path, monkeypatch):

@@ -15,7 +15,7 @@ from checkers.results.call_results import CallResult
 from checkers.results.fault_course import AfterElection, CourseKind, Delay, DelayKind, FaultCourse
 from checkers.results.fault_row import Period
 from checkers.results.linearizability_result import Linearizability
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.batch.executors import LocalExecutor
 from lab.batch.partitions.answer import answer
@@ -403,7 +403,7 @@ def test_a_long_name_of_a_cut_leaves_its_words_in_one_line(matrix_of):
 
 def test_the_outage_of_the_labs_failover_gives_a_cell_no_mark_and_no_remark(matrix_of):
     failover = outcome(CourseKind.DOWN_UNTIL_HEALING, "invalid", 7, (27, 33), majority_could_serve=True)
-    failover = replace(failover, remarks=(Remark(RemarkKind.AFTER_ELECTION, "b became master after 13 s."),))
+    failover = replace(failover, remarks=(ResultWarning(WarningKind.AFTER_ELECTION, "b became master after 13 s."),))
     matrix = matrix_of({"cut": ALONE, "loss of broker-a": failover}, [NamedCut("cut", "ring")], cluster=FAILING_OVER)
     assert (matrix.figures["cut", ""].brief, "became master" in render_matrix(matrix, "p")) == ("lost 7†", False)
 

@@ -7,7 +7,7 @@ import tomllib
 import pytest
 
 from checkers.declarations.remedy import Remedy
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from lab.batch.real_search.examined_run import Category, Symptom
 from lab.batch.real_search.failovers import change_for_failover, has_failover
 from lab.plan.aging_table import ROLLED_FILE
@@ -103,9 +103,9 @@ def test_no_long_cut_hits_a_leader_whose_successor_may_lack_messages():
 
 @pytest.mark.slow
 def test_a_finding_comes_before_the_remarks_on_its_runs(played, search):
-    remark = Remark(next(iter(RemarkKind)), "The machine was busy.")
+    warning = ResultWarning(next(iter(WarningKind)), "The machine was busy.")
     outcome = played.outcome
-    played.outcome = lambda *arguments: dataclasses.replace(outcome(*arguments), remarks=(remark,))
+    played.outcome = lambda *arguments: dataclasses.replace(outcome(*arguments), remarks=(warning,))
     played.rule = lambda plan: Symptom(Category.LOSS, "acknowledged-survive")
     text = search("--seeds 1 --no-shrink --repeats 0").stdout
-    assert text.index("7 are lost.") < text.index(remark.text)
+    assert text.index("7 are lost.") < text.index(warning.text)

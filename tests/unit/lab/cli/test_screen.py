@@ -11,7 +11,7 @@ from click import unstyle
 from click.testing import CliRunner
 
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.remarks import Figure, Remark, RemarkKind, system_remarks
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind, system_warnings
 from checkers.results.summary import Cause, LoggedKind, Summary
 from checkers.results.verdict import Validity, Verdict
 from lab.cli.main import main
@@ -68,26 +68,31 @@ def test_a_result_fits_one_screen(faults: int, sentences: int, text: str) -> Non
 
 @pytest.mark.parametrize("is_terminal", [True, False])
 def test_a_full_terminal_only_counts_the_remarks_on_measurements(is_terminal):
-    on_load = [Remark(RemarkKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS)]
-    kept = [Remark(RemarkKind.NO_FAILOVER, "No failover."), Remark(RemarkKind.MACHINE, "Busy.", (Figure.RATE,))]
+    on_load = [ResultWarning(WarningKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS)]
+    kept = [
+        ResultWarning(WarningKind.NO_FAILOVER, "No failover."),
+        ResultWarning(WarningKind.MACHINE, "Busy.", (Figure.RATE,)),
+    ]
     limited = replace(verdict(Validity.VALID), remarks=(*on_load, *kept))
     shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=is_terminal))
-    assert all(remark.text in shown for remark in kept)
+    assert all(warning.text in shown for warning in kept)
     assert (len(shown.splitlines()) < ROWS) == ("24 remarks on the rate" in shown) == is_terminal
 
 
-@pytest.mark.parametrize("kind", RemarkKind)
+@pytest.mark.parametrize("kind", WarningKind)
 @pytest.mark.parametrize("complete", [False, True])
 def test_a_remark_is_printed_once(kind, complete):
-    limited = replace(verdict(Validity.VALID), remarks=(Remark(kind, "One limit."), Remark(kind, "Another.")))
+    limited = replace(
+        verdict(Validity.VALID), remarks=(ResultWarning(kind, "One limit."), ResultWarning(kind, "Another."))
+    )
     shown = render_screen(limited, summary(Validity.VALID, "Fine.", "One limit."), Screen(), complete=complete)
     assert shown.count("One limit.") == shown.count("Another.") == 1
 
 
 @pytest.mark.parametrize(("figure", "is_marked"), [(Figure.DOWNTIME, True), (Figure.LATENCY, False)])
 def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_marked):
-    remarks = (Remark(RemarkKind.MACHINE, "Paused.", (figure,)),)
-    paused = replace(verdict(Validity.VALID), faults=(fault(1),), remarks=remarks)
+    warnings = (ResultWarning(WarningKind.MACHINE, "Paused.", (figure,)),)
+    paused = replace(verdict(Validity.VALID), faults=(fault(1),), remarks=warnings)
     shown = render_screen(paused, summary(Validity.VALID, "Fine."), Screen())
     assert "Paused." in shown
     assert ("0.7 s *" in shown) is ("* Paused." in shown) is is_marked
@@ -95,32 +100,38 @@ def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_mark
 
 @pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
 def test_a_result_says_whose_servers_ran(system):
-    tested = replace(verdict(Validity.VALID), remarks=tuple(system_remarks(system, is_simulated=False)))
+    tested = replace(verdict(Validity.VALID), remarks=tuple(system_warnings(system, is_simulated=False)))
     shown = render_screen(tested, summary(Validity.VALID, "Fine."), Screen())
     assert ("built-in broker, not Apache" in shown) == (system == "python")
     assert ("rocketmq 5.3.3" in shown) == (system == "rocketmq 5.3.3")
 
 
 def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine():
-    remarks = tuple(Remark(kind, f"{kind} " * 70 + "end.") for kind in (RemarkKind.CAVEAT, RemarkKind.MACHINE))
-    found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in remarks), "Too few sends.", LONG)
-    shown = render_screen(replace(verdict(Validity.UNKNOWN, *map(fault, range(3))), remarks=remarks), found, Screen())
+    warnings = tuple(
+        ResultWarning(kind, f"{kind} " * 70 + "end.") for kind in (WarningKind.CAVEAT, WarningKind.MACHINE)
+    )
+    found = summary(Validity.UNKNOWN, "It proves nothing.", *(one.text for one in warnings), "Too few sends.", LONG)
+    shown = render_screen(replace(verdict(Validity.UNKNOWN, *map(fault, range(3))), remarks=warnings), found, Screen())
     assert shown.index("Too few sends.") < shown.index("caveat")
-    assert remarks[1].text in " ".join(shown.split())
+    assert warnings[1].text in " ".join(shown.split())
     assert len(shown.splitlines()) < ROWS
 
 
 @pytest.mark.parametrize(("valid", "is_terminal"), [(Validity.VALID, True), (Validity.INVALID, False)])
 def test_neither_a_valid_result_nor_a_log_cuts_a_remark(valid, is_terminal):
-    ignored = Remark(RemarkKind.CAVEAT, "These settings have no effect: " + "someSetting, " * 110 + "flushDiskType.")
+    ignored = ResultWarning(
+        WarningKind.CAVEAT, "These settings have no effect: " + "someSetting, " * 110 + "flushDiskType."
+    )
     limited = replace(verdict(valid, *map(fault, range(3))), remarks=(ignored,))
     assert "flushDiskType." in render_screen(limited, summary(valid, "Done."), Screen(is_terminal=is_terminal))
 
 
 def test_a_long_remark_on_a_measurement_gives_way_to_its_general_wording():
-    remark = Remark(RemarkKind.FAULT_LENGTH, "kill, " * 300, (Figure.DOWNTIME,), "It includes a fault's length.")
-    limited = replace(verdict(Validity.VALID), remarks=(remark,))
-    assert remark.general_text in render_screen(limited, summary(Validity.VALID, "Fine."), Screen())
+    warning = ResultWarning(
+        WarningKind.FAULT_LENGTH, "kill, " * 300, (Figure.DOWNTIME,), "It includes a fault's length."
+    )
+    limited = replace(verdict(Validity.VALID), remarks=(warning,))
+    assert warning.general_text in render_screen(limited, summary(Validity.VALID, "Fine."), Screen())
 
 
 def test_the_first_reason_of_an_unknown_verdict_keeps_its_remedy():
@@ -341,9 +352,9 @@ def test_what_names_neither_a_run_nor_a_check_is_refused(runs: Path, words: list
 
 
 def test_a_full_terminal_keeps_the_end_of_the_promise():
-    remarks = tuple(Remark(RemarkKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS))
+    warnings = tuple(ResultWarning(WarningKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS))
     promise = "Two brokers have it. " * 10 + "Not synced"
-    limited = replace(verdict(Validity.VALID), remarks=remarks, promise=promise)
+    limited = replace(verdict(Validity.VALID), remarks=warnings, promise=promise)
     shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=True))
     assert promise in " ".join(shown.split())
     assert len(shown.splitlines()) < ROWS

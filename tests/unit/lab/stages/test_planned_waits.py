@@ -3,7 +3,7 @@
 import pytest
 
 from checkers.history.lab_events import Awaited
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from checkers.results.verdict import Validity
 from lab.batch.repeatable_plans import repeatable_plan
 from lab.recording.recorded_waits import recorded_waits
@@ -17,8 +17,8 @@ def awaited(run):
     return {wait.awaited for wait in recorded_waits(run.folder)}
 
 
-def remark_kinds(run):
-    return {remark.kind for remark in run.verdict.remarks}
+def warning_kinds(run):
+    return {warning.kind for warning in run.verdict.remarks}
 
 
 @pytest.fixture(scope="module")
@@ -29,7 +29,7 @@ def slow_run(tmp_path_factory):
 def test_a_slow_load_goes_on_until_its_gates_are_met_and_says_so(slow_run):
     assert slow_run.verdict.valid is Validity.VALID
     assert awaited(slow_run) == {Awaited.WARM_UP, Awaited.ATTEMPTS}
-    assert RemarkKind.PROLONGED in remark_kinds(slow_run)
+    assert WarningKind.PROLONGED in warning_kinds(slow_run)
 
 
 @pytest.mark.slow
@@ -57,7 +57,7 @@ def test_the_listed_faults_of_a_run_that_has_waited_have_their_real_times(slow_r
 def test_a_run_that_lacks_nothing_follows_its_schedule(tmp_path):
     run = simulate({**SMALL, "nemesis": ONE_PAUSE}, tmp_path)
     assert (run.verdict.valid, awaited(run)) == (Validity.VALID, set())
-    assert RemarkKind.PROLONGED not in remark_kinds(run)
+    assert WarningKind.PROLONGED not in warning_kinds(run)
 
 
 @pytest.mark.slow
@@ -67,7 +67,7 @@ def test_a_fault_of_the_leader_lasts_until_the_failover_unless_the_plan_gives_it
     run = simulate({**SMALL, "broker": slow_elections, "nemesis": {"faults": ["pause:leader"], **lasting}}, tmp_path)
     assert run.verdict.valid is Validity.VALID
     assert (Awaited.FAILOVER in awaited(run)) is fails_over
-    assert (RemarkKind.NO_FAILOVER in remark_kinds(run)) is not fails_over
+    assert (WarningKind.NO_FAILOVER in warning_kinds(run)) is not fails_over
 
 
 @pytest.mark.slow
@@ -80,7 +80,7 @@ def test_a_failover_is_awaited_if_a_fault_disables_the_running_leader(fault, is_
     run = simulate({**SMALL, "broker": {"heartBeatTimeIntervalMs": 1500}, "nemesis": nemesis}, tmp_path)
     assert run.verdict.valid is Validity.VALID
     assert (Awaited.FAILOVER in awaited(run)) is is_awaited
-    assert (RemarkKind.NO_FAILOVER in remark_kinds(run)) is not is_awaited
+    assert (WarningKind.NO_FAILOVER in warning_kinds(run)) is not is_awaited
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from lab.advice.assessment.chosen_candidates import read_candidates
 from lab.advice.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.advice.assessment.rendering.phrases import shown_row
@@ -42,14 +42,14 @@ every_form = pytest.mark.parametrize("render", [render_text, render_markdown, pa
 
 @every_form
 def test_each_form_has_the_remarks_of_the_runs_once(render):
-    noted = Remark(RemarkKind.CAVEAT, "A setting was ignored.")
-    common = Remark(RemarkKind.DISKS_IN_MEMORY, "The disks were in memory.")
-    reworded = Remark(RemarkKind.ROUTE_POLL, "Routes came late.")
-    single = Remark(RemarkKind.MACHINE, "The machine stood still.")
+    noted = ResultWarning(WarningKind.CAVEAT, "A setting was ignored.")
+    common = ResultWarning(WarningKind.DISKS_IN_MEMORY, "The disks were in memory.")
+    reworded = ResultWarning(WarningKind.ROUTE_POLL, "Routes came late.")
+    single = ResultWarning(WarningKind.MACHINE, "The machine stood still.")
     rows = replace(SAFE, remarks=(noted, common, reworded)), replace(LOSING, remarks=(noted, common, single))
     result = assessment(replace(candidate(*rows), notes=(noted.text,), noted_remarks=(reworded.kind,)))
     text = " ".join(render(result).split())
-    assert [text.count(remark.text) for remark in (noted, common, single, reworded)] == [1, 1, 1, 0]
+    assert [text.count(warning.text) for warning in (noted, common, single, reworded)] == [1, 1, 1, 0]
     assert f"{LOSING.event}: {single.text}" in text
     assert len(result.to_json()["typed_remarks"]) == 4
 

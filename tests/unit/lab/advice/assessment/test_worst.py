@@ -7,7 +7,7 @@ import pytest
 
 from checkers.declarations.claims import Claims
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.remarks import Remark, RemarkKind
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.advice.assessment.conclusions.downtime import service_stop
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
@@ -158,7 +158,7 @@ def test_an_event_is_not_charged_with_an_outage_that_began_before_it():
         {"id": OPERATOR, "kind": "promote", "targets": ["broker-a-1"], "from": [15, 15.1], "rto": unharmed},
     ]
     run = replace(SURVIVED, rto_s=(1.3, 1.4), outages=(before,), outages_without_fault=(before,))
-    run = replace(run, remarks=(Remark(RemarkKind.MACHINE, "This machine disturbed the run."),))
+    run = replace(run, remarks=(ResultWarning(WarningKind.MACHINE, "This machine disturbed the run."),))
     outcome = examine_evidence(run, {"records": [], "faults": faults}, ())
     event = build_row(next(one for one in EVENTS if one.name == "isolate-leader"), Claims(), outcome, "", None)
     assert (event.measured.producers_down_s, event.measured.needs_promotion, service_stop(event)) == (

@@ -8,7 +8,7 @@ from checkers.declarations.claims import Claims
 from checkers.history.older_meta import with_rerouting
 from checkers.node_logs.traces import DELAYED, LossTrace
 from checkers.results.fault_course import CourseKind
-from checkers.results.remarks import RemarkKind
+from checkers.results.result_warnings import WarningKind
 from tests.simulated import SMALL, simulate
 from tests.unit.lab.stages.results.loss_traces import S, logs, named
 
@@ -103,4 +103,4 @@ def test_producers_that_keep_their_route_prolong_the_outage(routing, names, tmp_
     assert course.kind is CourseKind.FAILED_OVER
     assert (after and [delay.name for delay in after.delays]) == names
     assert (after and after.answer) == (names and "Connection refused")
-    assert any(remark.kind is RemarkKind.AFTER_ELECTION for remark in verdict.remarks) is bool(names)
+    assert any(warning.kind is WarningKind.AFTER_ELECTION for warning in verdict.remarks) is bool(names)

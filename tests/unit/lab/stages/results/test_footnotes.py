@@ -1,11 +1,11 @@
-"""A summary of runs says each remark once, and why each run was not valid."""
+"""A summary of runs says each warning once, and why each run was not valid."""
 
 from xml.etree import ElementTree
 
 import pytest
 
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.remarks import Figure, Remark, RemarkKind, shared_remarks
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind, shared_warnings
 from lab.batch import ci
 from lab.batch.partitions.figures import figures_of
 from lab.batch.partitions.matrix import Matrix
@@ -19,8 +19,8 @@ from lab.stages.results.footnotes import Footnotes, footnotes_of
 from lab.stages.results.last_screen import ROWS, render_summary
 from lab.stages.results.outcome import Check, Outcome
 
-SYSTEM = Remark(RemarkKind.SYSTEM, "Tested on toy 1")
-IGNORED = Remark(RemarkKind.CAVEAT, "<b>x</b> was ignored")
+SYSTEM = ResultWarning(WarningKind.SYSTEM, "Tested on toy 1")
+IGNORED = ResultWarning(WarningKind.CAVEAT, "<b>x</b> was ignored")
 SOUND = Outcome(verdict="valid", passed=True, remarks=(SYSTEM, IGNORED))
 LOSING = Outcome(
     verdict="invalid",
@@ -88,9 +88,14 @@ def test_a_remark_on_a_whole_column_names_the_column():
 
 
 def test_remarks_that_differ_only_in_their_numbers_are_one():
-    short, long = (Remark(RemarkKind.MACHINE, f"paused for {s} s", (Figure.DOWNTIME,), "paused") for s in (1, 9))
-    (shared,) = shared_remarks([("a", [short]), ("b", []), ("c", [long])])
-    assert (shared.remark, shared.labels) == (Remark(RemarkKind.MACHINE, "paused", (Figure.DOWNTIME,)), ("a", "c"))
+    short, long = (
+        ResultWarning(WarningKind.MACHINE, f"paused for {s} s", (Figure.DOWNTIME,), "paused") for s in (1, 9)
+    )
+    (shared,) = shared_warnings([("a", [short]), ("b", []), ("c", [long])])
+    assert (shared.remark, shared.labels) == (
+        ResultWarning(WarningKind.MACHINE, "paused", (Figure.DOWNTIME,)),
+        ("a", "c"),
+    )
 
 
 def test_without_a_loss_the_cause_names_the_checks():
@@ -101,13 +106,16 @@ def test_without_a_loss_the_cause_names_the_checks():
 
 
 def test_remarks_never_push_the_table_off_the_last_screen():
-    remarks = [Remark(kind, f"{kind}-{number}") for kind in RemarkKind for number in range(3)]
+    warnings = [ResultWarning(kind, f"{kind}-{number}") for kind in WarningKind for number in range(3)]
     table = [f"row {number}" for number in range(15)]
-    text = render_summary(table, Footnotes(("cause",), shared_remarks([("a", remarks)])), ["conclusion"])
+    text = render_summary(table, Footnotes(("cause",), shared_warnings([("a", warnings)])), ["conclusion"])
     last_screen = text.splitlines()[-ROWS:]
     assert (last_screen[:15], last_screen[-1]) == (table, "conclusion")
-    assert all(remark.text in text for remark in remarks)
-    assert [f"{kind}-0" in str(last_screen) for kind in (RemarkKind.SYSTEM, RemarkKind.PLANTED_FLAWS)] == [False, True]
+    assert all(warning.text in text for warning in warnings)
+    assert [f"{kind}-0" in str(last_screen) for kind in (WarningKind.SYSTEM, WarningKind.PLANTED_FLAWS)] == [
+        False,
+        True,
+    ]
 
 
 def test_no_line_of_a_summary_is_a_workflow_command():

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from checkers.explanation.remarks.vendor_servers import vendor_differences
+from checkers.explanation.warnings.vendor_servers import vendor_differences
 from checkers.facts.faults.fault_effects import Effect
 from lab.cli.run_and_judge import carry_out
 from lab.cli.screens.result_screen import Screen, render_screen

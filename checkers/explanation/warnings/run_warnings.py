@@ -1,4 +1,4 @@
-"""Collects the remarks of a run. A new kind of remark is one more function in `_SOURCES`."""
+"""Collects the warnings of a run. A new kind of warning is one more function in `_SOURCES`."""
 
 import math
 import re
@@ -9,9 +9,9 @@ from checkers.checks.service.progress_with_quorum import waived_outages
 from checkers.checks.service.unowed_outages import REPEATED_FAULTS, UNOWED_OUTAGES
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.claims import Claims
-from checkers.explanation.remarks.declared_remarks import declared_remarks, no_fault_text, nobody_read_text
-from checkers.explanation.remarks.machine_remark import machine_remark
 from checkers.explanation.restart_explanations import repair_sentences
+from checkers.explanation.warnings.declared_warnings import declared_warnings, no_fault_text, nobody_read_text
+from checkers.explanation.warnings.machine_warning import machine_warning
 from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
@@ -33,7 +33,7 @@ from checkers.results.fault_course import NOTABLE_S, AfterElection, CourseKind
 from checkers.results.fault_row import FaultRow
 from checkers.results.figure_names import LAB_WAIT, LONG_WAIT_MS, quantile_ms
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.remarks import Figure, Remark, RemarkKind
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.results.summary import RecoveryState, outage_text, time_away
 from checkers.results.verdict import Verdict
 from checkers.text.formatting import crash_text, joined, listed, many, sentence
@@ -47,42 +47,46 @@ _AWAITED: Final = {
 }
 
 
-def remarks_of(facts: Facts, verdict: Verdict) -> tuple[Remark, ...]:
-    """Return what limits a verdict, each text once. A source may yield a remark without text, which is left out."""
-    by_text: dict[str, Remark] = {}
+def remarks_of(facts: Facts, verdict: Verdict) -> tuple[ResultWarning, ...]:
+    """Return what limits a verdict, each text once. A source may yield a warning without text, which is left out."""
+    by_text: dict[str, ResultWarning] = {}
     for source in _SOURCES:
         try:
-            remarks = list(source(facts, verdict))
-        except Exception as error:  # the verdict and the other remarks still hold
-            remarks = [Remark(RemarkKind.CAVEAT, f"Some limits of this result are not known: {crash_text(error)}")]
-        for remark in remarks:
-            by_text.setdefault(remark.text, remark)
+            warnings = list(source(facts, verdict))
+        except Exception as error:  # the verdict and the other warnings still hold
+            warnings = [
+                ResultWarning(WarningKind.CAVEAT, f"Some limits of this result are not known: {crash_text(error)}")
+            ]
+        for warning in warnings:
+            by_text.setdefault(warning.text, warning)
     by_text.pop("", None)
-    return tuple(sorted(by_text.values(), key=lambda remark: list(RemarkKind).index(remark.kind)))
+    return tuple(sorted(by_text.values(), key=lambda warning: list(WarningKind).index(warning.kind)))
 
 
-def _declared(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    yield from declared_remarks(facts.history.meta)
+def _declared(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    yield from declared_warnings(facts.history.meta)
     of_workload = (sentence.text for sentence in verdict.sentences if sentence.kind is SentenceKind.CAVEAT)
-    yield from (Remark(RemarkKind.CAVEAT, text) for text in of_workload)
+    yield from (ResultWarning(WarningKind.CAVEAT, text) for text in of_workload)
 
 
-def _vendor_differences(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def _vendor_differences(_facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     if (vendor := verdict.vendor_differences) is not None:
-        yield from (Remark(RemarkKind.VENDOR_DIFFERS, f"{vendor.release} {clause}.") for clause in vendor.clauses())
+        yield from (
+            ResultWarning(WarningKind.VENDOR_DIFFERS, f"{vendor.release} {clause}.") for clause in vendor.clauses()
+        )
 
 
-def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    yield Remark(RemarkKind.NO_FAULT, no_fault_text(facts, verdict.valid))
+def _untested_parts(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    yield ResultWarning(WarningKind.NO_FAULT, no_fault_text(facts, verdict.valid))
     ids = {row.id for row in verdict.fault_rows if row.no_risk}
     if verdict.valid and (riskless := list(dict.fromkeys(one.phrase for one in facts.faults if one.id in ids))):
         text = f"Nothing was at risk in {joined(riskless)}."
-        yield Remark(RemarkKind.UNTESTED, text, general_text="Some faults put nothing at risk.")
+        yield ResultWarning(WarningKind.UNTESTED, text, general_text="Some faults put nothing at risk.")
     if verdict.has_messages:
-        yield Remark(RemarkKind.UNTESTED, nobody_read_text(facts, verdict.valid))
+        yield ResultWarning(WarningKind.UNTESTED, nobody_read_text(facts, verdict.valid))
 
 
-def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     recovery = verdict.record(CheckCode.RECOVERY_TIME)
     if recovery is None or not (waits := recovery.details.get("untested deliveries")):
         return
@@ -95,54 +99,56 @@ def _untested_deliveries(_facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         queues = joined(sorted({wait["queue"] for wait in waits}), 3)
         text += f" That is the longest of {len(waits)} such waits in {queues}."
     general_text = "Delivery from some queues was not tested while consumers worked off a backlog."
-    yield Remark(RemarkKind.UNTESTED, text, general_text=general_text)
+    yield ResultWarning(WarningKind.UNTESTED, text, general_text=general_text)
 
 
-def _prolongation(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
+def _prolongation(facts: Facts, _verdict: Verdict) -> Iterator[ResultWarning]:
     waited = waits_of(facts.history)
     if longer_s := round(waited.longer_ns / 1e9, 1):
         awaited = joined(list(dict.fromkeys(_AWAITED[wait.awaited] for wait in waited.waits)), len(_AWAITED))
         text = f"The load grew by {longer_s:g} s, to wait for {awaited}."
-        yield Remark(RemarkKind.PROLONGED, text, general_text="The load grew, to wait for what a verdict needs.")
+        yield ResultWarning(
+            WarningKind.PROLONGED, text, general_text="The load grew, to wait for what a verdict needs."
+        )
 
 
-def _hung_clients(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
+def _hung_clients(facts: Facts, _verdict: Verdict) -> Iterator[ResultWarning]:
     hangs = hung_calls(facts)
     for call in dict.fromkeys(hang.call for hang in hangs):
         clients = many(sum(hang.call == call for hang in hangs), "client")
         ending = f"hung in the call {call}() while the cluster answered others, and had to be replaced."
-        yield Remark(RemarkKind.LOAD, f"{clients} {ending}", (Figure.DOWNTIME,), f"A client {ending}")
+        yield ResultWarning(WarningKind.LOAD, f"{clients} {ending}", (Figure.DOWNTIME,), f"A client {ending}")
 
 
-def _tolerated_exits(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def _tolerated_exits(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     health = verdict.record(CheckCode.PROCESSES_HEALTHY)
     if health is None or not health.valid:  # its findings name the exits
         return
     for fault, nodes in exits_during_user_faults(facts.history, facts.faults):
         advice = "" if forbids_exits(fault) else " To forbid that, set targets_may_exit = False in its class Fault."
         ending = f"exited during {fault.kind}.{advice}"
-        yield Remark(RemarkKind.CAVEAT, f"{joined(sorted(nodes))} {ending}", general_text=f"A node {ending}")
+        yield ResultWarning(WarningKind.CAVEAT, f"{joined(sorted(nodes))} {ending}", general_text=f"A node {ending}")
 
 
-def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def _missing_recount(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     survival = verdict.record(CheckCode.ACKNOWLEDGED_SURVIVE)
     if survival is not None and survival.details.get("recounted") is False and not facts.history.breaches:
-        yield Remark(
-            RemarkKind.NOT_RECOUNTED, "The run is too large for the second, independent count of its messages."
+        yield ResultWarning(
+            WarningKind.NOT_RECOUNTED, "The run is too large for the second, independent count of its messages."
         )
 
 
-def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    yield machine_remark(facts, verdict.sentences, verdict.fault_rows, verdict.outages_without_fault)
+def _machine_trouble(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    yield machine_warning(facts, verdict.sentences, verdict.fault_rows, verdict.outages_without_fault)
 
 
-# --- The remark on outages that went on after an election: both parts, and what the evidence shows of the second.
+# --- The warning on outages that went on after an election: both parts, and what the evidence shows of the second.
 
 _GENERAL: Final = "Sends stayed down after the election"
 
 
-def _after_election_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark about the longest such outage of each cause."""
+def _after_election_warnings(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    """Yield a warning about the longest such outage of each cause."""
     phrases = {fault.id: fault.phrase for fault in facts.faults}
     by_causes: dict[tuple[str, ...], dict[AfterElection, str]] = {}
     partial = {row.course.after_election for row in verdict.fault_rows if row.course and row.course.is_partial}
@@ -162,10 +168,10 @@ def _after_election_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         if len(faults) > 1:
             text += f" That is the longest of {len(faults)} such outages."
         general_text = f"{_GENERAL} ({listed(names)})." if names else f"{_GENERAL}."
-        yield Remark(RemarkKind.AFTER_ELECTION, text, general_text=general_text)
+        yield ResultWarning(WarningKind.AFTER_ELECTION, text, general_text=general_text)
 
 
-# --- The remarks on what the lab has done in an operator's place. Without an operator, the result may not hold.
+# --- The warnings on what the lab has done in an operator's place. Without an operator, the result may not hold.
 
 _AT_ONCE: Final = "the downtime assumes an operator who does so at once"
 _TEXTS: Final[Mapping[Action, str]] = {
@@ -190,8 +196,8 @@ _ROUTINE: Final = (
 """These only finish a step as the plan asks, so a full screen may leave them to `lab show`."""
 
 
-def _operator_remarks(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark for each kind of action, with all its nodes."""
+def _operator_warnings(facts: Facts, _verdict: Verdict) -> Iterator[ResultWarning]:
+    """Yield a warning for each kind of action, with all its nodes."""
     nodes_by_action: dict[Action, dict[str, None]] = {}
     for done in operator_actions(facts):
         nodes_by_action.setdefault(done.action, {}).update(dict.fromkeys(done.nodes))
@@ -199,19 +205,21 @@ def _operator_remarks(facts: Facts, _verdict: Verdict) -> Iterator[Remark]:
         text = _TEXTS[action].format(joined(list(nodes), len(nodes)))
         general_text = _TEXTS[action].format("some nodes")
         figures = (Figure.DOWNTIME,) if action in _ROUTINE else ()
-        yield Remark(RemarkKind.OPERATOR, text, figures, general_text[0].upper() + general_text[1:])
+        yield ResultWarning(WarningKind.OPERATOR, text, figures, general_text[0].upper() + general_text[1:])
     for repair in repair_sentences(facts):
-        yield Remark(RemarkKind.OPERATOR, repair.text, general_text="The lab applied the vendor's repair to a node.")
+        yield ResultWarning(
+            WarningKind.OPERATOR, repair.text, general_text="The lab applied the vendor's repair to a node."
+        )
     yield from _declared_work(facts)
 
 
-def _declared_work(facts: Facts) -> Iterator[Remark]:
+def _declared_work(facts: Facts) -> Iterator[ResultWarning]:
     """Yield what the system's own programs do after some kinds of faults, by its claim `operated_faults`."""
     claims = facts.history.meta.claims
     for fault in facts.faults:
         is_recorded = fault.has(Effect.PROMOTES) and not claims.by  # the lab's own procedure records its actions
         if not is_recorded and (text := claims.operated_faults.get(fault.family)):
-            yield Remark(RemarkKind.OPERATOR, text)
+            yield ResultWarning(WarningKind.OPERATOR, text)
 
 
 # --- Names the outages that were not judged, for example because a partial cut may explain them.
@@ -225,8 +233,8 @@ _REASON_BY_OBSTACLE: Final[Mapping[str, str]] = {
 _WAIVED: Final = "the run does not say how soon the service must return after a fault"
 
 
-def _unowed_outage_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark about the longest such outage of each cause. That of sends comes before that of deliveries."""
+def _unowed_outage_warnings(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    """Yield a warning about the longest such outage of each cause. That of sends comes before that of deliveries."""
     record = verdict.record(CheckCode.PROGRESS_WITH_QUORUM)
     outages = record.details.get(UNOWED_OUTAGES, ()) if record else ()
     for obstacle, reason in _REASON_BY_OBSTACLE.items():
@@ -243,29 +251,29 @@ def _unowed_outage_remarks(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
         yield _remark(f"Sends to {one.queue or one.group} were down for {seconds:.1f} s", _WAIVED)
 
 
-def _remark(outage: str, reason: str) -> Remark:
-    return Remark(
-        RemarkKind.UNOWED_OUTAGE,
+def _remark(outage: str, reason: str) -> ResultWarning:
+    return ResultWarning(
+        WarningKind.UNOWED_OUTAGE,
         f"{outage}. That was not judged: {reason}.",
         general_text=f"An outage was not judged: {reason}.",
     )
 
 
-# --- The remarks that say what a run's downtime, latency and rate depend on, and whether it has tested a failover.
+# --- The warnings that say what a run's downtime, latency and rate depend on, and whether it has tested a failover.
 
-NO_FAILOVER: Final = Remark(
-    RemarkKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
+NO_FAILOVER: Final = ResultWarning(
+    WarningKind.NO_FAILOVER, "No failover took place, so this does not show what one would lose."
 )
-NO_FAILOVER_NEEDED: Final = Remark(
-    RemarkKind.NO_FAILOVER_NEEDED, "The cluster needed no failover to serve during the partition."
+NO_FAILOVER_NEEDED: Final = ResultWarning(
+    WarningKind.NO_FAILOVER_NEEDED, "The cluster needed no failover to serve during the partition."
 )
-UNSEEN_FAILOVER: Final = Remark(
-    RemarkKind.NO_FAILOVER, "The lab did not watch the roles, so it cannot tell whether a failover took place."
+UNSEEN_FAILOVER: Final = ResultWarning(
+    WarningKind.NO_FAILOVER, "The lab did not watch the roles, so it cannot tell whether a failover took place."
 )
 
 
-def _missing_failover(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark if every replicated group has kept its leader through all faults, or nothing shows who led."""
+def _missing_failover(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
+    """Yield a warning if every replicated group has kept its leader through all faults, or nothing shows who led."""
     if not facts.faults:
         return
     leader_counts = []
@@ -295,7 +303,7 @@ def _is_served_cut(fault: RecordedFault, row: FaultRow) -> bool:
     return row.course.kind is CourseKind.PAUSED
 
 
-def _downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def _downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     """Yield what decided the downtimes besides the cluster: the clients' routing, a fault's length, the operator."""
     yield from _outages_without_fault(verdict)
     rows = verdict.fault_rows
@@ -308,29 +316,31 @@ def _downtime_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     spans_s = [(row.rto["certain"][0], row.rto["possible"][1] or math.inf) for row in outages if row.rto]
     if any(begin_s < at_s <= end_s for begin_s, end_s in spans_s for at_s in promotions_s):
         text = "The downtime includes the plan's delay before the promotion; an operator may need minutes."
-        yield Remark(RemarkKind.OPERATOR, text, (Figure.DOWNTIME,))
+        yield ResultWarning(WarningKind.OPERATOR, text, (Figure.DOWNTIME,))
 
 
-def _fault_length(facts: Facts, rows: Sequence[FaultRow]) -> Remark:
-    """Return the remark on faults whose outages ended only with their healing."""
+def _fault_length(facts: Facts, rows: Sequence[FaultRow]) -> ResultWarning:
+    """Return the warning on faults whose outages ended only with their healing."""
     meta = facts.history.meta
     ending = "so the downtime includes the fault's length."
     if all(row.course and row.course.after_election and row.course.after_election.delays for row in rows):
         text = "The fault was healed before sends resumed, so a longer one may cause more downtime."
-        return Remark(RemarkKind.FAULT_LENGTH, text, (Figure.DOWNTIME,))
+        return ResultWarning(WarningKind.FAULT_LENGTH, text, (Figure.DOWNTIME,))
     groups = [{*group.nodes} for group in meta.groups.values()]
     lacked_broker = all(any(not group.isdisjoint(row.targets) for group in groups) for row in rows)
     if lacked_broker and meta.claims.replicas == meta.claims.needed_replicas == 2:
         text = f"A synchronous pair takes no sends until both brokers are back, {ending}"
-        return Remark(RemarkKind.FAULT_LENGTH, text, (Figure.DOWNTIME,))
+        return ResultWarning(WarningKind.FAULT_LENGTH, text, (Figure.DOWNTIME,))
     ids = {row.id for row in rows}
     phrases = joined(list(dict.fromkeys(fault.phrase for fault in facts.faults if fault.id in ids)))
     text = f"Sends resumed only after the lab had ended {phrases}, {ending}"
-    return Remark(RemarkKind.FAULT_LENGTH, text, (Figure.DOWNTIME,), f"Sends resumed only after the fault, {ending}")
+    return ResultWarning(
+        WarningKind.FAULT_LENGTH, text, (Figure.DOWNTIME,), f"Sends resumed only after the fault, {ending}"
+    )
 
 
-def _outages_without_fault(verdict: Verdict) -> Iterator[Remark]:
-    """Yield a remark with the longest outage of sends that belongs to no fault."""
+def _outages_without_fault(verdict: Verdict) -> Iterator[ResultWarning]:
+    """Yield a warning with the longest outage of sends that belongs to no fault."""
     if not (outages := verdict.outages_without_fault):
         return
     longest = max(outages, key=lambda outage: time_away(outage)[0])
@@ -343,19 +353,21 @@ def _outages_without_fault(verdict: Verdict) -> Iterator[Remark]:
     )
     if len(outages) > 1:
         text += f" That is the longest of {len(outages)} such outages."
-    yield Remark(RemarkKind.OUTAGE_WITHOUT_FAULT, text, (Figure.DOWNTIME,), "The service was down without any fault.")
+    yield ResultWarning(
+        WarningKind.OUTAGE_WITHOUT_FAULT, text, (Figure.DOWNTIME,), "The service was down without any fault."
+    )
 
 
-def _routing(facts: Facts) -> Iterator[Remark]:
+def _routing(facts: Facts) -> Iterator[ResultWarning]:
     meta = facts.history.meta
     if meta.route_poll_s is None or meta.traits.from_programs:
         return
     if meta.route_poll_s:
         text = f"Producers refresh routes every {meta.route_poll_s:g} s; that wait counts as downtime."
-        yield Remark(RemarkKind.ROUTE_POLL, text, (Figure.DOWNTIME,))
+        yield ResultWarning(WarningKind.ROUTE_POLL, text, (Figure.DOWNTIME,))
     else:
         text = "With Apache's Java client, the downtime can be up to 30 s longer (--set load.routing=as-java)."
-        yield Remark(RemarkKind.QUICK_ROUTING, text, (Figure.DOWNTIME,))
+        yield ResultWarning(WarningKind.QUICK_ROUTING, text, (Figure.DOWNTIME,))
 
 
 def _needed_healing(facts: Facts, row: FaultRow, rows: Sequence[FaultRow]) -> bool:
@@ -385,16 +397,16 @@ def _was_successor_unused(facts: Facts, row: FaultRow, elected_s: float) -> bool
     return not meta.route_poll_s and elected_s + meta.operation_timeout_ns / 1e9 < row.healing.begin_s
 
 
-def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
+def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[ResultWarning]:
     """Yield how the lab's disks and timers change the latency, and whether its clients kept up with their schedule."""
     meta = facts.history.meta
     if meta.stores_in_memory:
         text = "The nodes' disks were in memory, so the latency lacks the time of a real fsync."
-        yield Remark(RemarkKind.DISKS_IN_MEMORY, text, (Figure.LATENCY,))
+        yield ResultWarning(WarningKind.DISKS_IN_MEMORY, text, (Figure.LATENCY,))
     if meta.timer_slack_ns:
         slack_ms = meta.timer_slack_ns / 1e6
         text = f"The nodes' timers fired up to {slack_ms:g} ms late (cluster.timer_slack), which may add latency."
-        yield Remark(RemarkKind.TIMER_SLACK, text, (Figure.LATENCY,))
+        yield ResultWarning(WarningKind.TIMER_SLACK, text, (Figure.LATENCY,))
     record = verdict.record(CheckCode.LATENCY)
     wait_ms, _ = quantile_ms(record.metrics if record else {}, LAB_WAIT, "p50") or (0.0, None)
     stalls = recorded_stalls(facts)
@@ -403,11 +415,13 @@ def latency_conditions(facts: Facts, verdict: Verdict) -> Iterator[Remark]:
     if 0 < skipped <= (meta.rate or 0) * _total_downtime_s(facts, verdict.downtimes) and not shortfall_of(facts):
         template = "An outage blocked the clients, so they never made {}."
         text = template.format(many(skipped, f"planned {meta.send_word}"))
-        yield Remark(RemarkKind.HELD_CLIENTS, text, (Figure.RATE,), template.format(f"some planned {meta.send_word}s"))
+        yield ResultWarning(
+            WarningKind.HELD_CLIENTS, text, (Figure.RATE,), template.format(f"some planned {meta.send_word}s")
+        )
     elif skipped or wait_ms >= LONG_WAIT_MS:
         template = "The lab {} " + f"{meta.send_word}s because its clients were busy; load.clients sets their number."
         text = template.format(f"skipped {skipped:,}" if skipped else "delayed")
-        yield Remark(RemarkKind.LOAD, text, (Figure.RATE,), template.format("delayed or skipped"))
+        yield ResultWarning(WarningKind.LOAD, text, (Figure.RATE,), template.format("delayed or skipped"))
 
 
 def _total_downtime_s(facts: Facts, downtimes: Sequence[Mapping[str, Any]]) -> float:
@@ -417,11 +431,11 @@ def _total_downtime_s(facts: Facts, downtimes: Sequence[Mapping[str, Any]]) -> f
     return total_seconds(merge_spans(spans))
 
 
-_SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
+_SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[ResultWarning]], ...]] = (
     _declared,
     _vendor_differences,
-    _unowed_outage_remarks,
-    _after_election_remarks,
+    _unowed_outage_warnings,
+    _after_election_warnings,
     _untested_parts,
     _untested_deliveries,
     _prolongation,
@@ -429,7 +443,7 @@ _SOURCES: Final[tuple[Callable[[Facts, Verdict], Iterator[Remark]], ...]] = (
     _tolerated_exits,
     _missing_failover,
     _downtime_conditions,
-    _operator_remarks,
+    _operator_warnings,
     latency_conditions,
     _missing_recount,
     _machine_trouble,

@@ -1,23 +1,23 @@
-"""The remarks that are known before a run. They also limit a user's test that asks for no verdict."""
+"""The warnings that are known before a run. They also limit a user's test that asks for no verdict."""
 
 from collections.abc import Iterator
 
 from checkers.facts.facts import Facts
 from checkers.history.columns import DRAIN
 from checkers.history.meta import Meta, Started
-from checkers.results.remarks import Remark, RemarkKind, system_remarks
+from checkers.results.result_warnings import ResultWarning, WarningKind, system_warnings
 from checkers.results.verdict import Validity
 
 
-def declared_remarks(meta: Meta) -> Iterator[Remark]:
+def declared_warnings(meta: Meta) -> Iterator[ResultWarning]:
     """Yield what was tested, where the vendor's servers promise less, and the caveats of the system and the plan."""
-    yield from system_remarks(meta.system, is_simulated=meta.simulated)
+    yield from system_warnings(meta.system, is_simulated=meta.simulated)
     if meta.flaws:
-        yield Remark(RemarkKind.PLANTED_FLAWS, planted_flaws_text(meta))
+        yield ResultWarning(WarningKind.PLANTED_FLAWS, planted_flaws_text(meta))
     elif (vendor := meta.claims.vendor) is not None:
         for clause in vendor.weaker_promises:
-            yield Remark(RemarkKind.VENDOR_DIFFERS, f"{vendor.release} {clause}.")
-    yield from (Remark(RemarkKind.CAVEAT, text) for text in meta.claims.caveats)
+            yield ResultWarning(WarningKind.VENDOR_DIFFERS, f"{vendor.release} {clause}.")
+    yield from (ResultWarning(WarningKind.CAVEAT, text) for text in meta.claims.caveats)
 
 
 def planted_flaws_text(meta: Meta) -> str:
@@ -26,7 +26,7 @@ def planted_flaws_text(meta: Meta) -> str:
     return f"Flaws are planted ({', '.join(flaws)}): this says nothing about a cluster without them." if flaws else ""
 
 
-# --- Sentences on what a run does not show, for its explanation and its remarks. Each is empty if it does not apply.
+# --- Sentences on what a run does not show, for its explanation and its warnings. Each is empty if it does not apply.
 
 
 def no_fault_text(facts: Facts, valid: Validity) -> str:

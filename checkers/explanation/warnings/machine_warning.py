@@ -1,4 +1,4 @@
-"""The one remark on the trouble of the machine that a run was made on."""
+"""The one warning on the trouble of the machine that a run was made on."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
@@ -14,7 +14,7 @@ from checkers.facts.spans import clip_spans, total_seconds
 from checkers.history.lab_events import StallKind
 from checkers.results.fault_row import FaultRow
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.remarks import Figure, Remark, RemarkKind
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.text.formatting import at
 
 GENERAL_TEXT: Final = "The machine stalled or was overloaded, which distorts times and rates."
@@ -22,13 +22,13 @@ GENERAL_TEXT: Final = "The machine stalled or was overloaded, which distorts tim
 _STALL_PHRASES: Final = {StallKind.PAUSE: "the lab was paused", StallKind.DISK: "its disk stalled"}
 
 
-def machine_remark(
+def machine_warning(
     facts: Facts,
     sentences: Sequence[Sentence] = (),
     faults: Sequence[FaultRow] = (),
     outages: Sequence[Mapping[str, Any]] = (),
-) -> Remark:
-    """Return the remark with the figures that the trouble may have distorted. Its text is empty on a sound machine.
+) -> ResultWarning:
+    """Return the warning with the figures that the trouble may have distorted. Its text is empty on a sound machine.
 
     It includes those of the verdict's `sentences` that tell of an overload or of a node's wait for a CPU. `outages` are
     those without a fault.
@@ -40,7 +40,7 @@ def machine_remark(
     figures = tuple(Figure) if effects else _distorted_figures(facts, _downtime_spans_s(faults, outages))
     if figures and not effects:
         effects = [f"{'Downtimes and latencies' if Figure.DOWNTIME in figures else 'Latencies'} may be too high."]
-    return Remark(RemarkKind.MACHINE, " ".join([_trouble_text(facts), *effects]).strip(), figures, GENERAL_TEXT)
+    return ResultWarning(WarningKind.MACHINE, " ".join([_trouble_text(facts), *effects]).strip(), figures, GENERAL_TEXT)
 
 
 def _trouble_text(facts: Facts) -> str:
@@ -79,7 +79,7 @@ def _last_outage_end_s(fault: FaultRow) -> float:
 
 
 def machine_sentence(facts: Facts) -> str:
-    """Return the remark's first sentence for a verdict's explanation; empty if the machine only lacked CPU time."""
+    """Return the warning's first sentence for a verdict's explanation; empty if the machine only lacked CPU time."""
     return _trouble_text(facts) if any(_stall_clauses(facts)) or any(_kill_clauses(facts)) else ""
 
 

@@ -1,7 +1,7 @@
 """What limits a result, such as the system that was tested or a setting without effect.
 
-A result has one list of remarks (`checkers.explanation.remarks.run_remarks`). Whatever sums up runs prints them through
-`shared_remarks`, and so knows no kind of them.
+A result has one list of warnings (`checkers.explanation.warnings.run_warnings`). Whatever sums up runs prints them
+through `shared_warnings`, and so knows no kind of them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -16,8 +16,8 @@ MARK: Final = " *"
 OWN_NODES: Final = "the built-in broker, not Apache RocketMQ"
 
 
-class RemarkKind(StrEnum):
-    """What a remark is about."""
+class WarningKind(StrEnum):
+    """What a warning is about."""
 
     SYSTEM = "system"  # what was tested, and its release
     SIMULATED = "simulated"
@@ -46,7 +46,7 @@ class RemarkKind(StrEnum):
 
 
 class Figure(StrEnum):
-    """The measurements that a remark can limit."""
+    """The measurements that a warning can limit."""
 
     DOWNTIME = "downtime"
     LATENCY = "latency"
@@ -54,14 +54,14 @@ class Figure(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Remark:
+class ResultWarning:
     """One limit of a result, as a sentence, with the `figures` that depend on it.
 
     If `text` has numbers or names that differ from run to run, `general_text` is its wording without them, so that a
     summary of many runs says it once.
     """
 
-    kind: RemarkKind
+    kind: WarningKind
     text: str
     figures: tuple[Figure, ...] = ()
     general_text: str = ""
@@ -69,24 +69,24 @@ class Remark:
     @property
     def footnote(self) -> str:
         """The text, after an asterisk if it explains the figures that are `marked`."""
-        return f"* {self.text}" if self.kind is RemarkKind.MACHINE and self.figures else self.text
+        return f"* {self.text}" if self.kind is WarningKind.MACHINE and self.figures else self.text
 
     def to_json(self) -> dict[str, Any]:
-        """Return the remark as plain JSON values."""
+        """Return the warning as plain JSON values."""
         figures = [figure.value for figure in self.figures]
         return {"kind": self.kind.value, "text": self.text, "figures": figures, "general_text": self.general_text}
 
 
 @dataclass(frozen=True, slots=True)
-class SharedRemark:
-    """A remark in a summary, with the `labels` of the plans, cells or seeds that have it."""
+class SharedWarning:
+    """A warning in a summary, with the `labels` of the plans, cells or seeds that have it."""
 
-    remark: Remark
+    remark: ResultWarning
     labels: tuple[str, ...]
     concerns_all: bool
 
-    def grouped(self, groups: Mapping[str, set[str]]) -> SharedRemark:
-        """Return the remark with the name of a group, such as a column, in place of its labels if it has them all."""
+    def grouped(self, groups: Mapping[str, set[str]]) -> SharedWarning:
+        """Return the warning with the name of a group, such as a column, in place of its labels if it has them all."""
         whole = {label: name for name, labels in groups.items() if labels.issubset(self.labels) for label in labels}
         return replace(self, labels=tuple(dict.fromkeys(whole.get(label, label) for label in self.labels)))
 
@@ -97,45 +97,47 @@ class SharedRemark:
         return f"{joined(self.labels, most_named or len(self.labels))}: {self.remark.text}"
 
     def to_json(self) -> dict[str, Any]:
-        """Return the remark and its labels as plain JSON values."""
+        """Return the warning and its labels as plain JSON values."""
         return {"remark": self.remark.to_json(), "labels": list(self.labels), "concerns_all": self.concerns_all}
 
 
-def is_remarked(sentence: str, remarks: Iterable[Remark]) -> bool:
-    """Tell whether a sentence of a verdict stands in one of its remarks, so that a result need not repeat it."""
-    return any(sentence in remark.text for remark in remarks)
+def is_remarked(sentence: str, warnings: Iterable[ResultWarning]) -> bool:
+    """Tell whether a sentence of a verdict stands in one of its warnings, so that a result need not repeat it."""
+    return any(sentence in warning.text for warning in warnings)
 
 
-def marked(text: str, figure: Figure, remarks: Iterable[Remark]) -> str:
+def marked(text: str, figure: Figure, warnings: Iterable[ResultWarning]) -> str:
     """Return the text of a measurement, with an asterisk if the machine's trouble may have inflated it."""
-    is_inflated = any(remark.kind is RemarkKind.MACHINE and figure in remark.figures for remark in remarks)
+    is_inflated = any(warning.kind is WarningKind.MACHINE and figure in warning.figures for warning in warnings)
     return text + MARK if is_inflated else text
 
 
-def system_remarks(system: str, *, is_simulated: bool) -> Iterator[Remark]:
+def system_warnings(system: str, *, is_simulated: bool) -> Iterator[ResultWarning]:
     """Yield what was tested. `system` is its name and release, as a history has them."""
     if system:
-        yield Remark(RemarkKind.SYSTEM, f"Tested on {OWN_NODES if system == 'python' else system}.")
+        yield ResultWarning(WarningKind.SYSTEM, f"Tested on {OWN_NODES if system == 'python' else system}.")
     if is_simulated:
-        yield Remark(RemarkKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,))
+        yield ResultWarning(
+            WarningKind.SIMULATED, "Simulated in virtual time, which measures no latency.", (Figure.LATENCY,)
+        )
 
 
-def shared_remarks(runs: Iterable[tuple[str, Iterable[Remark]]]) -> tuple[SharedRemark, ...]:
-    """Return the remarks of several runs, each once and in the order of their kinds.
+def shared_warnings(runs: Iterable[tuple[str, Iterable[ResultWarning]]]) -> tuple[SharedWarning, ...]:
+    """Return the warnings of several runs, each once and in the order of their kinds.
 
     Each run comes with its label in the summary. The runs of one cell or plan have the same label.
     """
     all_labels: set[str] = set()
-    occurrences: dict[tuple[RemarkKind, str], list[tuple[str, Remark]]] = {}
-    for label, remarks in runs:
+    occurrences: dict[tuple[WarningKind, str], list[tuple[str, ResultWarning]]] = {}
+    for label, warnings in runs:
         all_labels.add(label)
-        for remark in remarks:
-            occurrences.setdefault((remark.kind, remark.general_text or remark.text), []).append((label, remark))
+        for warning in warnings:
+            occurrences.setdefault((warning.kind, warning.general_text or warning.text), []).append((label, warning))
     shared = []
     for (kind, general_text), pairs in occurrences.items():
         labels = tuple(dict.fromkeys(label for label, _ in pairs))
-        texts = {remark.text for _, remark in pairs}
-        figures = tuple(dict.fromkeys(figure for _, remark in pairs for figure in remark.figures))
-        merged = Remark(kind, texts.pop() if len(texts) == 1 else general_text, figures)
-        shared.append(SharedRemark(merged, labels, concerns_all=len(labels) == len(all_labels)))
-    return tuple(sorted(shared, key=lambda one: list(RemarkKind).index(one.remark.kind)))
+        texts = {warning.text for _, warning in pairs}
+        figures = tuple(dict.fromkeys(figure for _, warning in pairs for figure in warning.figures))
+        merged = ResultWarning(kind, texts.pop() if len(texts) == 1 else general_text, figures)
+        shared.append(SharedWarning(merged, labels, concerns_all=len(labels) == len(all_labels)))
+    return tuple(sorted(shared, key=lambda one: list(WarningKind).index(one.remark.kind)))
