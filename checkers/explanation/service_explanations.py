@@ -12,32 +12,28 @@ from checkers.results.summary import time_away
 from checkers.results.verdict import Record
 
 LONG_S: Final = 3.0
-"""A shorter stall is only a figure."""
+"""A shorter outage is only a figure."""
 
 
 def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
-    """Yield sentences about new clients that could not send, a group that was down, a long stall of the consumers
+    """Yield sentences about new clients that could not send, a group that was down, a long outage of the consumers
     that began with no fault, and a long outage in which no progress was owed."""
     details = {record.checker: record.details for record in records}
     yield from _failed_new_clients(facts)
     yield from _longest_group_outage(facts, details.get(CheckCode.RECOVERY_TIME, {}).get("service", {}))
-    standstill = details.get(CheckCode.RECOVERY_TIME, {}).get("standstill")
-    if (
-        standstill
-        and standstill["seconds"][1] is None
-        and any(record.counts.get("never handled") for record in records)
-    ):
-        standstill = None  # the explanation of the unhandled messages says more
-    if standstill and standstill["seconds"][0] > LONG_S:
-        yield Sentence(SentenceKind.STANDSTILL, _standstill_text(facts, standstill))
+    outage = details.get(CheckCode.RECOVERY_TIME, {}).get("standstill")
+    if outage and outage["seconds"][1] is None and any(record.counts.get("never handled") for record in records):
+        outage = None  # the explanation of the unhandled messages says more
+    if outage and outage["seconds"][0] > LONG_S:
+        yield Sentence(SentenceKind.STANDSTILL, _consumer_outage_text(facts, outage))
     yield from details.get(CheckCode.PROGRESS_WITH_QUORUM, {}).get("not owed", ())[:1]
 
 
-def _standstill_text(facts: Facts, standstill: Mapping[str, Any]) -> str:
-    """Return the sentence about a stall of consumers that is no fault's downtime."""
-    begin = standstill["from"]
-    until = "to the end of the load" if standstill["seconds"][1] is None else f"to {standstill['to']:.1f} s"
-    if standstill.get("passed_over"):
+def _consumer_outage_text(facts: Facts, outage: Mapping[str, Any]) -> str:
+    """Return the sentence about an outage of consumers that is no fault's downtime."""
+    begin = outage["from"]
+    until = "to the end of the load" if outage["seconds"][1] is None else f"to {outage['to']:.1f} s"
+    if outage.get("passed_over"):
         return f"Consumers handled nothing of one queue from {begin:.1f} s {until}, but went on with others."
     is_first = all(begin * 1e9 < fault.inject_begin for fault in facts.faults)
     cause = "before any fault" if is_first else "with no fault"

@@ -152,7 +152,7 @@ def _figures(
         )
     # Consumers that only waited for the same outage need no figure of their own.
     outage_s = (summary.rto_s[1] or summary.rto_s[0]) if summary.rto_s else 0.0
-    standstill = summary.longest_standstill_s
+    standstill = summary.longest_consumer_outage_s
     if standstill is not None and (summary.consumer_standstill_s or standstill[0] > outage_s + 1):
         is_bad = standstill[1] is None or standstill == summary.consumer_standstill_s
         yield marked(outage_text(standstill), Figure.DOWNTIME, summary.remarks), "consumers stalled", is_bad

@@ -58,8 +58,8 @@ OUTAGES: Final = "outages"
 OUTAGES_WITHOUT_FAULT: Final = "outages without fault"
 """The key in the details of recovery-time with the outages of sends that belong to no fault."""
 
-ENDLESS_STALLS: Final = "stalls without an end"
-"""The count in the record of progress-with-quorum of the stalls after which the service never came back."""
+ENDLESS_OUTAGES: Final = "stalls without an end"
+"""The count in the record of progress-with-quorum of the outages after which the service never came back."""
 
 IDLE_CELL: Final = "load was idle"
 """Stands in a table of faults in place of a downtime that no client could have seen."""
@@ -256,9 +256,9 @@ class Summary:
     `beginning-not-copied` or `follower-ahead`. If no cause is proven it is `unknown`, or `known-defect` if the servers'
     logs show one."""
     consumer_standstill_s: Interval | None = None
-    """The longest stall of consumers that is no fault's downtime, such as a queue that busy consumers pass over."""
+    """The longest outage of consumers that is no fault's downtime, such as a queue that busy consumers pass over."""
     consumer_standstill_from_s: float | None = None
-    """The second of the run at which that stall began."""
+    """The second of the run at which that outage began."""
     ways: tuple[Way, ...] = ()
     """For each rolling restart to another version: `direction`, `previous`, `version`, `verdict` and `unsupported`."""
     interrupted: bool = False
@@ -323,7 +323,7 @@ class Summary:
         return [sentence for sentence in self.sentences if sentence.kind is kind]
 
     @property
-    def longest_standstill_s(self) -> Interval | None:
+    def longest_consumer_outage_s(self) -> Interval | None:
         """Return the longest time for which consumers certainly stalled, with a fault or without."""
         seen = [interval for interval in (self.consumer_rto_s, self.consumer_standstill_s) if interval and interval[0]]
         return max(seen, key=lambda interval: interval[0], default=None)

@@ -12,7 +12,7 @@ from lab.errors import PlanError
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import SURVIVAL, Outcome, read_outcome
 
-STALL_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.PROGRESS_WITH_QUORUM, CheckCode.LATENCY)
+OUTAGE_CHECKS: Final = (CheckCode.RECOVERY_TIME, CheckCode.PROGRESS_WITH_QUORUM, CheckCode.LATENCY)
 """The checks of how soon a cluster serves. They say nothing about its data."""
 HEALTH: Final = CheckCode.PROCESSES_HEALTHY
 
@@ -78,7 +78,7 @@ def failure_of(folder: RunDir) -> Failure:
         raise PlanError(f"{folder.path} did not fail: its verdict is {outcome.verdict}")
     after_crashes = _findings_after_crashes(outcome)
     of_crashes = failed & {HEALTH} if after_crashes else frozenset()
-    checks = failed & {SURVIVAL} or of_crashes or failed.difference(STALL_CHECKS) or failed
+    checks = failed & {SURVIVAL} or of_crashes or failed.difference(OUTAGE_CHECKS) or failed
     return Failure(checks, frozenset(outcome.known_losses), _proven_causes(outcome), after_crashes)
 
 

@@ -10,7 +10,7 @@ from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_fa
 from lab.advice.assessment.result import Goal
 from nemesis.injectors.operator_injectors import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
-from tests.model.downtime import TOLERANCE_S, longest_outage_s, longest_standstill_s
+from tests.model.downtime import TOLERANCE_S, longest_consumer_outage_s, longest_outage_s
 from tests.model.scenario import DROP, KEEPS_TAIL, SKIP
 from tests.model.truth import EXPIRED, LOST, NO_RISK, UNHANDLED
 
@@ -172,7 +172,7 @@ def wrong_downtime_of_row(row, truths, allowed_s):
     """A row must not pass --downtime if producers or consumers stood still for longer in any of its runs."""
     if allowed_s is None or not truths:
         return
-    longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in truths)
+    longest_s = max(max(longest_outage_s(truth), longest_consumer_outage_s(truth)) for truth in truths)
     if row.gate == "valid" and longest_s > allowed_s + TOLERANCE_S:
         yield "downtime passes", f"{longest_s:.1f} s, and {allowed_s:g} s are allowed"
     if (
@@ -192,7 +192,7 @@ def wrong_samples_of_row(row, runs, allowed_s):
     own = [run.truth for run in runs if len(run.events) == 1]
     if allowed_s is None or row.result.gate != "valid" or not own:
         return
-    longest_s = max(max(longest_outage_s(truth), longest_standstill_s(truth)) for truth in own) - TOLERANCE_S
+    longest_s = max(max(longest_outage_s(truth), longest_consumer_outage_s(truth)) for truth in own) - TOLERANCE_S
     needed = 5 if longest_s > allowed_s / 2 else 2 if longest_s > 1 else 1
     if row.measured.downtime_samples < needed:
         yield (

@@ -226,7 +226,7 @@ def longest_outage_s(truth):
     return _longest(truth.record, [period for periods in truth.record.down.values() for period in periods])
 
 
-def longest_standstill_s(truth):
+def longest_consumer_outage_s(truth):
     """Return the longest time of the load in which messages waited, and the group handled none."""
     periods = standstills_of(truth.record, truth.record.down.keys()) if truth.scenario.shape.consumers else ()
     last_s = _last_send_s(truth.record)

@@ -21,8 +21,8 @@ from tests.model.downtime import (
     TOLERANCE_S,
     WAIT_S,
     impaired_periods,
+    longest_consumer_outage_s,
     longest_outage_s,
-    longest_standstill_s,
     standstills_of,
 )
 from tests.model.power_cut import POWER_CUT
@@ -167,7 +167,7 @@ def _checks_of_figures(cell, truth, of_failover):
     yield from _checks_of_outage(cell, "sends", cut, longest_outage_s(truth), impaired)
     if truth.scenario.shape.consumers:
         waits = [*standstills_of(record, record.down.keys()), *impaired]  # reads also fail where sends do
-        yield from _checks_of_outage(cell, "deliveries", cut, longest_standstill_s(truth), waits)
+        yield from _checks_of_outage(cell, "deliveries", cut, longest_consumer_outage_s(truth), waits)
     else:
         yield "deliveries_down_s", None, cell["deliveries_down_s"] is None
 

@@ -12,7 +12,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.machine.overload import BoundDoubts
 from checkers.facts.machine.stalls import excused_ns, is_mostly_stalled
 from checkers.facts.queues.group_members import handlings_during
-from checkers.facts.queues.passed_over_queues import Silence, was_passed_over
+from checkers.facts.queues.passed_over_queues import QueueOutage, was_passed_over
 from checkers.facts.text import seconds_text
 from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.verdict import Anomaly, Findings, Severity
@@ -71,7 +71,7 @@ def _waits_beside_busy_consumers(facts: Facts, backlogs: Backlogs) -> tuple[list
             continue
         queue = wait.timeline.place
         numbers = [facts.history.queue_numbers[queue]] if queue in facts.history.queue_numbers else []
-        silence = Silence(numbers, begin, end, _oldest_due(wait))
+        silence = QueueOutage(numbers, begin, end, _oldest_due(wait))
         if end - begin > window_ns and was_passed_over(facts, backlogs.members(wait), silence, window_ns):
             passed_over.append(wait)
         elif queue and backlogs.was_any_busy(wait):

@@ -173,7 +173,7 @@ def _endless_outage_finding(facts: Facts, group: str) -> Anomaly | None:
     since = _final_outage_begin(facts, group, end)
     if facts.idle.non_idle_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
         return None
-    return _silence_anomaly(facts, group, since, end, events=tuple(marker.index for marker in markers))
+    return _outage_anomaly(facts, group, since, end, events=tuple(marker.index for marker in markers))
 
 
 def _end_markers(facts: Facts, group: str) -> list[Step]:
@@ -182,7 +182,7 @@ def _end_markers(facts: Facts, group: str) -> list[Step]:
     return [marker for marker in markers if split_queue(marker.scope).group == group]
 
 
-def _silence_anomaly(facts: Facts, group: str, since: int, end: int, events: tuple[int, ...]) -> Anomaly:
+def _outage_anomaly(facts: Facts, group: str, since: int, end: int, events: tuple[int, ...]) -> Anomaly:
     """Return the finding for a healed group that acknowledged nothing between two times."""
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "

@@ -10,7 +10,7 @@ from checkers.facts.availability.timeline import Direction
 from checkers.facts.facts import Facts
 from checkers.facts.machine.cpu_waits import starved
 from checkers.facts.machine.overload import shortfall_text
-from checkers.facts.machine.stalls import excused_silence_ns
+from checkers.facts.machine.stalls import excused_outage_ns
 from checkers.facts.service.serving_conditions import Span, merge_spans
 from checkers.facts.serving.participants import participants
 from checkers.facts.spans import subtract_spans, total_seconds
@@ -111,7 +111,7 @@ def starvation_clause(facts: Facts, outage: OwedOutage) -> str:
 
 def is_of_machine(facts: Facts, outage: OwedOutage, allowed_ns: int) -> bool:
     """Tell whether an outage has ended, and is within `allowed_ns` without the recorded pauses of the machine."""
-    of_machine_ns = excused_silence_ns(facts, outage.begin, outage.end)
+    of_machine_ns = excused_outage_ns(facts, outage.begin, outage.end)
     return outage.has_ended and of_machine_ns > 0 and outage.end - outage.begin - of_machine_ns <= allowed_ns
 
 
@@ -129,7 +129,7 @@ def machine_pause_clause(facts: Facts, outage: OwedOutage, pauses: Sequence[Span
 def _pauses_that_explain(meta: Meta, outage: OwedOutage, pauses: Sequence[Span]) -> list[Span]:
     """Return the pauses of the test machine that explain an outage; [] if they do not explain it.
 
-    They explain it if no part of the outage outside them exceeds the longest allowed silence (`window_s`).
+    They explain it if no part of the outage outside them exceeds the longest allowed outage (`window_s`).
     """
     grace_ns = round(meta.progress.grace_s * 1e9)  # extends each pause, since an election follows it
     overlapping = [(begin, end) for begin, end in pauses if begin < outage.end and end + grace_ns > outage.begin]

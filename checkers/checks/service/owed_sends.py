@@ -33,7 +33,7 @@ MIN_SENDS_FOR_SHARE: Final = 10
 """Fewer sends say nothing about the share that is served."""
 
 
-def allowed_silence_ns(facts: Facts, sends: Timeline) -> int:
+def allowed_outage_ns(facts: Facts, sends: Timeline) -> int:
     """Return for how long a replica group may acknowledge none of its `sends`: the setting `window_s` or, if sends are
     rare, a multiple of the median interval between them."""
     interval_ns = float(np.median(np.diff(sends.idle.load_times(sends.asked)))) if len(sends) > 2 else 0.0

@@ -28,7 +28,7 @@ from checkers.checks.service.owed_outages import (
     overload_clause,
     starvation_clause,
 )
-from checkers.checks.service.owed_sends import allowed_silence_ns, expected_send_outages, owed_send_outages
+from checkers.checks.service.owed_sends import allowed_outage_ns, expected_send_outages, owed_send_outages
 from checkers.checks.service.unowed_outages import UNOWED_OUTAGES, blocked_restart_text, unowed_outages
 from checkers.declarations.check_names import CheckCode, code_of
 from checkers.facts.availability.run_availability import availability_of
@@ -47,13 +47,13 @@ from checkers.facts.serving.participants import last_send
 from checkers.facts.serving.quorums import MAX_VOTERS
 from checkers.history.meta import GRACE_MOST_S, Meta
 from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
-from checkers.results.summary import ENDLESS_STALLS
+from checkers.results.summary import ENDLESS_OUTAGES
 from checkers.results.verdict import Anomaly, Findings, Interruption, Record, Severity
 
 NAME: Final = CheckCode.PROGRESS_WITH_QUORUM
 TITLE: Final = "progress whenever a quorum is reachable"
 
-PROVEN_STALLS: Final = "proven stalls"  # in the details: the group, begin and end in ns of each
+PROVEN_OUTAGES: Final = "proven stalls"  # in the details: the group, begin and end in ns of each
 STALL: Final = "stall"
 """The finding about a group that did not serve although it had to."""
 
@@ -89,7 +89,7 @@ def _check_outages(facts: Facts, recovered_by_group: Mapping[str, bool], finding
     for group in services:
         _mark_undecided(_voter_problems(facts, group), findings)
         sends = availability_of(facts).asked_of_group[group]
-        allowed_ns = allowed_silence_ns(facts, sends)
+        allowed_ns = allowed_outage_ns(facts, sends)
         owed = send_obligations(facts, group)
         findings.excuses += grace_exemptions(facts, sends, owed, allowed_ns)
         owed = [one for one in owed if facts.idle.non_idle_ns(one.begin, one.end) > allowed_ns]
@@ -128,7 +128,7 @@ def _record_obligations(
     findings.counts["obligations"] = len(all_obligations)
     endless_count = sum(not outage.has_ended for outage in outages)
     if endless_count:
-        findings.counts[ENDLESS_STALLS] = endless_count
+        findings.counts[ENDLESS_OUTAGES] = endless_count
 
 
 def _record_exemptions(facts: Facts, findings: Findings) -> None:
@@ -140,7 +140,7 @@ def _record_exemptions(facts: Facts, findings: Findings) -> None:
 
 
 def _check_settings(meta: Meta, findings: Findings) -> bool:
-    """Record the grace period and the longest allowed silence (window), and return whether they are usable. A very long
+    """Record the grace period and the longest allowed outage (window), and return whether they are usable. A very long
     grace period without a stated reason is usable, but leaves the check undecided."""
     settings = meta.progress
     findings.metrics["grace s"] = settings.grace_s
@@ -167,13 +167,13 @@ def check_unpromised_service(facts: Facts) -> Record:
     until = _first_disturbance(facts) if is_waived(meta) else None
     services = {} if meta.traits.from_programs else expected_services(facts, until)
     for group in services:
-        _report_outages_of_able_group(facts, services, group, _unpromised_silence_ns(facts, group), (), findings)
+        _report_outages_of_able_group(facts, services, group, _unpromised_outage_ns(facts, group), (), findings)
     return findings.record()
 
 
-def _unpromised_silence_ns(facts: Facts, group: str) -> int:
-    """Return the longest acceptable silence of a group that promises no time for its recovery."""
-    return max(allowed_silence_ns(facts, availability_of(facts).asked_of_group[group]), round(GRACE_MOST_S * 1e9))
+def _unpromised_outage_ns(facts: Facts, group: str) -> int:
+    """Return the longest acceptable outage of a group that promises no time for its recovery."""
+    return max(allowed_outage_ns(facts, availability_of(facts).asked_of_group[group]), round(GRACE_MOST_S * 1e9))
 
 
 def waived_outages(facts: Facts) -> list[OwedOutage]:
@@ -184,7 +184,7 @@ def waived_outages(facts: Facts) -> list[OwedOutage]:
     facts = without_last_failures(facts)
     services = expected_services(facts)
     first_fault_at = _first_disturbance(facts)
-    by_group = (_expected_outages(facts, services, group, _unpromised_silence_ns(facts, group)) for group in services)
+    by_group = (_expected_outages(facts, services, group, _unpromised_outage_ns(facts, group)) for group in services)
     return [outage for outages in by_group for outage in outages if outage.end > first_fault_at]
 
 
@@ -361,7 +361,7 @@ def _report_outage(facts: Facts, outage: OwedOutage, pauses: Sequence[Span], fin
     severity = Severity.UNDECIDED if other_cause else Severity.VIOLATION
     findings.found(_outage_anomaly(facts, outage, outage_sentence(facts, outage) + other_cause, severity))
     if severity is Severity.VIOLATION:
-        findings.details.setdefault(PROVEN_STALLS, []).append([outage.group, int(outage.begin), int(outage.end)])
+        findings.details.setdefault(PROVEN_OUTAGES, []).append([outage.group, int(outage.begin), int(outage.end)])
 
 
 def _other_cause_text(facts: Facts, outage: OwedOutage, pauses: Sequence[Span]) -> str:

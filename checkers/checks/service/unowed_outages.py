@@ -124,17 +124,17 @@ class _BlockedRestarts:
         if not restarted_at or not still_down:
             return ""
         reason = f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up"
-        return self._silence_text((max(restarted_at.values()), fault_end), reason)
+        return self._outage_text((max(restarted_at.values()), fault_end), reason)
 
     def _unfinished_restarts(self, since: int, until: int) -> dict[str, int]:
         """Return {voter: time of its restart} for the voters that restarted in a span and were not up by its end."""
         return {node: begin for node, begin, end in self._startups if since <= begin < until and end >= until}
 
-    def _silence_text(self, span: Span, reason: str) -> str:
+    def _outage_text(self, span: Span, reason: str) -> str:
         """Describe the last overlong gap between acknowledgements in a span, explained by `reason`; "" without one."""
         idle = self._facts.idle
         allowed_ns = round(self._facts.history.meta.progress.window_s * 1e9)
-        silences = self._sends.gaps(span, allowed_ns)
-        if not silences:
+        outages = self._sends.gaps(span, allowed_ns)
+        if not outages:
             return ""
-        return f"For {idle.non_idle_seconds(silences[-1]):.0f} s {self._group} owed no progress: {reason}."
+        return f"For {idle.non_idle_seconds(outages[-1]):.0f} s {self._group} owed no progress: {reason}."

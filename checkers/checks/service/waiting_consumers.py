@@ -22,7 +22,7 @@ from checkers.facts.queues.group_deliveries import reads_of
 from checkers.facts.queues.group_members import Members, members_of
 from checkers.facts.queues.held_messages import ready_times
 from checkers.facts.queues.message_order import passed_by_consumers
-from checkers.facts.queues.passed_over_queues import Silence, was_passed_over
+from checkers.facts.queues.passed_over_queues import QueueOutage, was_passed_over
 from checkers.facts.queues.subscriptions import member_threads, subscribed_sends
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, READ, History, Int, Mask, distinct
 from checkers.history.rare_operations import operations_of
@@ -100,7 +100,7 @@ class Readers:
 
     def were_passed_over(self, begin: int, end: int, allowed_ns: int) -> bool:
         """Tell whether no backlog explains that messages waited during a span."""
-        silence = Silence(np.unique(self.queue).tolist(), begin, end, self.due_since(0, end))
+        silence = QueueOutage(np.unique(self.queue).tolist(), begin, end, self.due_since(0, end))
         return was_passed_over(self.facts, self._members, silence, allowed_ns)
 
     def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:

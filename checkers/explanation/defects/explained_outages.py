@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 
 from checkers.checks.service.never_recovered import NEVER_RECOVERED
-from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
+from checkers.checks.service.progress_with_quorum import PROVEN_OUTAGES
 from checkers.checks.service.recovery_time import SLOW_DELIVERIES
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.availability.timeline import Direction
@@ -50,7 +50,7 @@ class ExplainedOutages:
             self._spans += spans
             if trace.is_topic_gone or trace.cause == VANISHED_TOPIC or any(one.removes_topic for one in defects):
                 self._without_topic += spans
-        # A finding that the user has only named has no lines. A stall outlasts a registration, so none follows.
+        # A finding that the user has only named has no lines. An outage outlasts a registration, so none follows.
         proven = (trace for trace, defects in matches if any(defect.lines for defect in defects))
         self._misrouted = [_wrong_route(trace) for trace in proven if trace.outcome == REGRESSED and trace.routes]
         self._unmatched = [trace for trace, defects in matches if not defects]
@@ -58,11 +58,11 @@ class ExplainedOutages:
     def explain(self, record: Record) -> bool:
         """Return whether each outage that fails a check of progress or downtime lies in such a time."""
         if record.checker == CheckCode.PROGRESS_WITH_QUORUM:
-            return _all_overlap(_stalls_and_hangs(record), self._spans)
+            return _all_overlap(_outages_and_hangs(record), self._spans)
         if any(map(self._exceeds_bound_anyway, _downtimes_of_failed_faults(record))):
             return False
         downtimes = list(long_downtimes(record))
-        stalls = list(self._unmatched_outages())  # a bound may be exceeded because of any stall
+        stalls = list(self._unmatched_outages())  # a bound may be exceeded because of any outage
         if downtimes and not stalls:
             return _all_overlap(downtimes, [*self._spans, *self._misrouted])
         return _all_overlap([*downtimes, *stalls], self._spans)
@@ -103,9 +103,9 @@ class ExplainedOutages:
                 yield _Span(trace.group, NO_END, NO_END)
 
 
-def silence_around(facts: Facts, group: str, time: int) -> tuple[int, int]:
+def outage_around(facts: Facts, group: str, time: int) -> tuple[int, int]:
     """Return when a group's last acknowledged send before a time began, and its first after it (NO_END: none).
-    The lab's restart of a cluster that hung ends no silence."""
+    The lab's restart of a cluster that hung ends no outage."""
     facts = facts.before_restart or facts
     queues = [queue for queue in range(len(facts.history.queues)) if group in ("", facts.group_of(queue))]
     is_served = facts.is_acknowledged_by_send & np.isin(facts.send_queue, queues)
@@ -148,20 +148,21 @@ def _outages_after_damage(facts: Facts, trace: LossTrace, group: str) -> Iterato
     node is back and the group has served."""
     damaged_from = trace.last_ack if trace.is_topic_gone else trace.first_sent
     damaged_until = down_until(facts, trace) if trace.cause == FAILED_START else trace.last_ack
-    begin, _ = silence_around(facts, group, damaged_from)
-    _, end = silence_around(facts, group, damaged_until)
+    begin, _ = outage_around(facts, group, damaged_from)
+    _, end = outage_around(facts, group, damaged_until)
     yield _Span(group, damaged_from if trace.is_topic_gone else begin, end)
     if trace.cause == VANISHED_TOPIC and group and len(facts.history.meta.groups[group].nodes) > 1:
         yield _Span(group, NO_END, NO_END)  # the others serve, but the group is not ready without this replica
 
 
 def _middle(group: str, begin: int, end: int) -> _Span:
-    """Return the middle of a stall. Consumers stall a little later than producers, so its edges need no explanation."""
+    """Return the middle of an outage. Consumers stall a little later than producers, so its edges need no
+    explanation."""
     return _Span(group, (begin + end) / 2, (begin + end) / 2)
 
 
-def _stalls_and_hangs(record: Record) -> Iterator[_Span]:
-    for group, begin, end in record.details.get(PROVEN_STALLS, ()):
+def _outages_and_hangs(record: Record) -> Iterator[_Span]:
+    for group, begin, end in record.details.get(PROVEN_OUTAGES, ()):
         yield _middle(group, begin, end)
     for anomaly in record.anomalies:
         if anomaly.type == NEVER_RECOVERED and anomaly.severity is Severity.VIOLATION:

@@ -10,7 +10,7 @@ from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.checks.service.never_recovered import NEVER_RECOVERED
 from checkers.declarations.check_names import CheckCode, is_check_file
 from checkers.explanation.defects.damage_traces import damaged_sends
-from checkers.explanation.defects.explained_outages import NO_END, VANISHED_TOPIC, long_downtimes, silence_around
+from checkers.explanation.defects.explained_outages import NO_END, VANISHED_TOPIC, long_downtimes, outage_around
 from checkers.explanation.defects.fork_traces import FORK_FINDINGS
 from checkers.explanation.defects.rollback_traces import ROLLBACK_FINDINGS
 from checkers.explanation.defects.term_traces import TABLES_DIFFER
@@ -134,7 +134,7 @@ def _outages_of_findings(facts: Facts, record: Record, findings: set[Finding]) -
                 outcome=traces.AFTER_CRASH, cause=FAILED_START, first_sent=time, last_ack=time, nodes=(node,)
             )
         else:
-            yield _outage(violation.scope, *silence_around(facts, violation.scope, time))
+            yield _outage(violation.scope, *outage_around(facts, violation.scope, time))
 
 
 def _outage(group: str, begin: int, end: int) -> LossTrace:

@@ -1,4 +1,4 @@
-"""Collects the evidence of violations that lose no message: stalls, and more redeliveries than their bound allows."""
+"""Collects the evidence of violations that lose no message: outages, and more redeliveries than their bound allows."""
 
 from collections.abc import Callable, Iterator, Sequence
 
@@ -6,9 +6,9 @@ import numpy as np
 
 from checkers.checks.consumers import delivery_to_consumer_groups
 from checkers.checks.consumers.redeliveries import BY_FAULT, EXCEEDED
-from checkers.checks.service.progress_with_quorum import PROVEN_STALLS, STALL
+from checkers.checks.service.progress_with_quorum import PROVEN_OUTAGES, STALL
 from checkers.declarations.check_names import CheckCode
-from checkers.explanation.defects.explained_outages import silence_around
+from checkers.explanation.defects.explained_outages import outage_around
 from checkers.explanation.defects.loss_traces import members_and_faults, traced_fault
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -23,21 +23,21 @@ _LogReader = Callable[[str], Sequence[LogEntry]]
 
 
 def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Iterator[LossTrace]:
-    """Yield the evidence (times, faults, logs and routes) about each stall that the verdict counts as a violation.
+    """Yield the evidence (times, faults, logs and routes) about each outage that the verdict counts as a violation.
 
     Known defects are recognized from such evidence. `read_logs` returns the log of the node with a given name.
     """
     record = verdict.record(CheckCode.PROGRESS_WITH_QUORUM)
     if record is None:
         return
-    for group, begin, end in record.details.get(PROVEN_STALLS, ()):
+    for group, begin, end in record.details.get(PROVEN_OUTAGES, ()):
         members, faults = members_and_faults(facts, group)
         yield LossTrace(
             outcome=STALLED,
             cause=STALL,
             first_sent=begin,
             last_ack=end,
-            last_served=silence_around(facts, group, begin)[0],
+            last_served=outage_around(facts, group, begin)[0],
             group=group,
             claims=facts.history.meta.claims,
             faults=tuple(map(traced_fault, faults)),

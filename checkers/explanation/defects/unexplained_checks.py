@@ -47,7 +47,7 @@ def unexplained_checks(
 ) -> tuple[str, ...]:
     """Return the names of the failed checks that report more than known defects of the broker explain.
 
-    `matches` pairs the evidence of each loss, crash and stall with the known defects that it shows. The `named`
+    `matches` pairs the evidence of each loss, crash and outage with the known defects that it shows. The `named`
     findings need no explanation.
     """
     consequences = _consequences_of_defects(facts, verdict, matches)

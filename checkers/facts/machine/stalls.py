@@ -109,7 +109,7 @@ def stalls_that_held_up_load(facts: Facts) -> list[RecordedStall]:
     return [stall for stall in recorded_stalls(facts) if facts.excuses_stalls and not did_load_ignore(facts, stall)]
 
 
-def excused_silence_ns(facts: Facts, begin: int, end: int) -> int:
+def excused_outage_ns(facts: Facts, begin: int, end: int) -> int:
     """Return how much of a cluster's silence the machine is shown to have caused.
 
     That is the longest stall in it which held up the load. Stalls do not add up, since a cluster can serve between two.

@@ -27,7 +27,7 @@ MIN_TURNS: Final = 4
 that fetches all that waits reaches the message sooner."""
 
 
-class Silence(NamedTuple):
+class QueueOutage(NamedTuple):
     """A span in which some queues delivered nothing, although a message had been there since `due_since`."""
 
     queues: Sequence[int]
@@ -42,7 +42,7 @@ def allowed_recovery_ns(meta: Meta) -> int:
     return recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
 
 
-def was_passed_over(facts: Facts, members: Members, silence: Silence, allowed_ns: int) -> bool:
+def was_passed_over(facts: Facts, members: Members, silence: QueueOutage, allowed_ns: int) -> bool:
     """Tell whether a silence has no backlog as its explanation, although some members of the group were busy.
 
     Each consumer of the silent queues must have polled for over `allowed_ns`, or have gone on to messages that are so
@@ -61,7 +61,7 @@ def was_passed_over(facts: Facts, members: Members, silence: Silence, allowed_ns
     return bool(is_idle[is_consumer].all() and not is_idle.all())
 
 
-def _possible_consumers(facts: Facts, members: Members, silence: Silence) -> Mask:
+def _possible_consumers(facts: Facts, members: Members, silence: QueueOutage) -> Mask:
     """Mark the members that the silent queues may have been assigned to: the last one that got a message of them, and
     all that got one after the waiting message was due. Mark all if there is none, or if the group's members changed."""
     receipt_times = [one.received_at[np.isin(one.queue, silence.queues)] for one in members.received]
@@ -81,7 +81,7 @@ def member_change_spans(facts: Facts) -> list[Span]:
     ]
 
 
-def _has_skipped_turns(facts: Facts, receipts: Receipts, silence: Silence, allowed_ns: int) -> bool:
+def _has_skipped_turns(facts: Facts, receipts: Receipts, silence: QueueOutage, allowed_ns: int) -> bool:
     """Tell whether a consumer served the silent queues in turn with others, and then left them out for `MIN_TURNS` of
     its longest turns, in favour of messages that are over `allowed_ns` newer than the waiting one."""
     received_at, sent_at, queue = receipts

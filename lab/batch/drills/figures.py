@@ -68,7 +68,7 @@ def figures_of(outcome: Outcome, origin: Origin | None = None) -> Figures:
         known_defects=outcome.known_losses,
         failover_s=max((fault.failover_s for fault in outcome.faults if fault.failover_s is not None), default=None),
         slave_reads=sum(fault.follower_reads for fault in outcome.faults),
-        consumer_stall_s=outcome.longest_standstill_s or outcome.consumer_rto_s,
+        consumer_stall_s=outcome.longest_consumer_outage_s or outcome.consumer_rto_s,
         origin=origin,
     )
 

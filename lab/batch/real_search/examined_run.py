@@ -32,12 +32,12 @@ from checkers.node_logs.json_lines import readable_line
 from checkers.node_logs.kinds import LINE_CHARS, kind_of_line
 from checkers.node_logs.reading import STORE, first_lines, lines_before, log_files
 from checkers.results.reasons import Reason, ReasonKind, SentenceKind, check_sentence
-from checkers.results.summary import ENDLESS_STALLS, Cause
+from checkers.results.summary import ENDLESS_OUTAGES, Cause
 from checkers.safe_files import read_regular
 from checkers.text.escaping import clipped
 from lab.batch.real_search.storage_coverage import uses_of
 from lab.batch.repeatable_plans import repeatable_plan
-from lab.batch.same_failure import HEALTH, STALL_CHECKS
+from lab.batch.same_failure import HEALTH, OUTAGE_CHECKS
 from lab.errors import PlanError
 from lab.plan.plan import Plan
 from lab.plan.planfile import write_plan
@@ -191,7 +191,7 @@ class _Anomaly(msgspec.Struct, frozen=True):
 
 
 class _Counts(msgspec.Struct, frozen=True):
-    endless_stalls: int = msgspec.field(default=0, name=ENDLESS_STALLS)
+    endless_stalls: int = msgspec.field(default=0, name=ENDLESS_OUTAGES)
 
 
 class _Record(msgspec.Struct, frozen=True):
@@ -330,13 +330,13 @@ def _schedule(folder: RunDir) -> Plan:
 def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tuple[Symptom, tuple[str, ...]]:
     """Return the worst of these failures of a run, from which the others often follow, and what the checks say."""
     first_checks = (SURVIVAL, HEALTH) if outcome.crashes else (SURVIVAL,)
-    record = min(failed, key=lambda record: (record.checker not in first_checks, record.checker in STALL_CHECKS))
+    record = min(failed, key=lambda record: (record.checker not in first_checks, record.checker in OUTAGE_CHECKS))
     anomalies = record.violations
     check = name_of(record.checker)
     known_loss = next(iter(outcome.known_losses), "")
     evidence = tuple(
         check_sentence(name_of(other.checker), reason).text
-        for other in dict.fromkeys([record, *(other for other in failed if other.checker not in STALL_CHECKS)])
+        for other in dict.fromkeys([record, *(other for other in failed if other.checker not in OUTAGE_CHECKS)])
         for reason in other.typed_reasons
         if reason.kind is ReasonKind.VIOLATION
     )[:SHOWN_EVIDENCE]
@@ -347,7 +347,7 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
         return Symptom(Category.LOSS, name_of(SURVIVAL), "", known_loss), evidence
     if outcome.crashes and any(other.checker == HEALTH for other in failed):
         return Symptom(Category.CRASH_DAMAGE, name_of(HEALTH), outcome.crashes[0].finding, known_loss), evidence
-    category = Category.STALL if record.checker in STALL_CHECKS else Category.VIOLATION
+    category = Category.STALL if record.checker in OUTAGE_CHECKS else Category.VIOLATION
     return Symptom(category, check, next(iter(anomalies), ""), known_loss), evidence
 
 

@@ -241,8 +241,8 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     unusual.sort(key=lambda line: not is_warning(line))
     warnings = [line for line in later_lines.values() if is_warning(line)]
     came_again = len(group.runs) > 1 or any(run.outcome.symptom for run in repetitions)
-    is_isolated_stall = group.symptom.anomaly == "stall" and repetitions and not came_again
-    is_isolated_stall = is_isolated_stall and not first.outcome.has_endless_stall
+    is_isolated_outage = group.symptom.anomaly == "stall" and repetitions and not came_again
+    is_isolated_outage = is_isolated_outage and not first.outcome.has_endless_stall
     name = f"seed-{first.seed}-run-{runs.index(first) + 1}" if first.is_repetition else f"seed-{first.seed}"
     return FailureGroup(
         category=group.symptom.category,
@@ -272,7 +272,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         markdown=str(folder / f"{name}.md"),
         folder=shown.folder,
         report=shown.report,
-        counts=not is_isolated_stall and not group.symptom.is_accepted,
+        counts=not is_isolated_outage and not group.symptom.is_accepted,
         warnings=tuple([line for line in warnings if line not in unusual[:SHOWN_LINES]][:SHOWN_LINES]),
         known_losses=shown.known_losses if group.symptom.known_loss else (),
         logged=shown.logged,

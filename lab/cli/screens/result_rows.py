@@ -67,8 +67,8 @@ def _consumers_text(verdict: Verdict, summary: Summary) -> str | None:
         parts.append(f"{summary.redelivered:,} redelivered")
     if count := sum(fault.follower_reads or 0 for fault in verdict.fault_rows):
         parts.append(f"{count:,} from a {verdict.words.follower}")
-    if summary.longest_standstill_s is not None:
-        length = outage_text(summary.longest_standstill_s, digits=1)
+    if summary.longest_consumer_outage_s is not None:
+        length = outage_text(summary.longest_consumer_outage_s, digits=1)
         lower, _, upper = length.partition("–")
         stall = f"stalled for at least {lower} s, at most {upper}" if upper else f"stalled for {length}"
         parts.append(marked(stall, Figure.DOWNTIME, verdict.remarks))

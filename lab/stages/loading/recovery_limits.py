@@ -87,9 +87,9 @@ class RecoveryLimits:
         topic_missing_s = self._single_node_without_topic_s()
         if topic_missing_s is not None:
             return MISSING_TOPIC_TIMEOUT_S - topic_missing_s
-        allowed_silence_s = max(cluster.plan.drain.recover_within.s, self._longest_timer_s)
+        allowed_outage_s = max(cluster.plan.drain.recover_within.s, self._longest_timer_s)
         allowed_after_start_s = max(cluster.system.declaration.recover_s, self._longest_timer_s)
-        return max(allowed_silence_s - self._silent_s(group), allowed_after_start_s - self._since_start_s())
+        return max(allowed_outage_s - self._silent_s(group), allowed_after_start_s - self._since_start_s())
 
     def has_outlasted_timers(self, group: str) -> bool:
         """Return whether the lab has waited for a replica group for longer than any of the system's own timeouts, such

@@ -7,7 +7,7 @@ import msgspec
 import numpy as np
 import pytest
 
-from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
+from checkers.checks.service.progress_with_quorum import PROVEN_OUTAGES
 from checkers.declarations.bounds import Bounds
 from checkers.declarations.check_names import CheckCode
 from checkers.explanation.defects.explained_outages import ExplainedOutages
@@ -95,7 +95,7 @@ def test_each_commit_position_that_goes_back_needs_a_defect_of_its_own(matched, 
 
 @pytest.mark.parametrize(("end_s", "unexplained"), [(9.0, ("progress-with-quorum",)), (30.0, ())])
 def test_a_defect_explains_no_stall_that_had_ended_before_it(end_s, unexplained):
-    details = {PROVEN_STALLS: [["partition-0", (end_s - 7) * 1e9, end_s * 1e9]]}
+    details = {PROVEN_OUTAGES: [["partition-0", (end_s - 7) * 1e9, end_s * 1e9]]}
     record = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details=details)
     trace = LossTrace(outcome=LOST, cause="", first_sent=20 * 10**9, last_ack=21 * 10**9, is_topic_gone=True)
     verdict = SimpleNamespace(causes=(), records=(record,))
@@ -190,7 +190,7 @@ def test_a_known_crash_explains_no_exit_or_stall_after_its_node_is_back(finding,
     statuses = [SimpleNamespace(node=node, answered=True, asked_at=2)] * is_back
     facts = replace(facts, observed=replace(facts.observed, statuses=statuses, appointed=()))
     later_exit = Anomaly("unexpected-exit", Severity.VIOLATION, "", scope=node, ops=(len(facts.history) - 1,))
-    later_stall = {PROVEN_STALLS: [[group, facts.span.end - 2, facts.span.end]]}
+    later_stall = {PROVEN_OUTAGES: [[group, facts.span.end - 2, facts.span.end]]}
     records = (
         Record(CheckCode.PROCESSES_HEALTHY, "", Validity.INVALID, anomalies=(later_exit,)),
         Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details=later_stall),

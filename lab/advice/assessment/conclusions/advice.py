@@ -118,7 +118,7 @@ def remaining_problems(candidate: Candidate, step: AdviceStep) -> Iterator[tuple
             is_unavoidable = row.needs_advice and row.event in unavoidable
             yield row, RemainingProblem.UNAVOIDABLE_LOSS if is_unavoidable else RemainingProblem.FAILURE
         elif _stalled_with_running_brokers(row):
-            yield row, _diagnose_stall(row, step)
+            yield row, _diagnose_outage(row, step)
 
 
 def _stalled_with_running_brokers(row: Row) -> bool:
@@ -131,7 +131,7 @@ def _stalled_with_running_brokers(row: Row) -> bool:
     return bool(row.measured.waited_for_healing) and _is_one_node_down(row)
 
 
-def _diagnose_stall(row: Row, step: AdviceStep) -> RemainingProblem:
+def _diagnose_outage(row: Row, step: AdviceStep) -> RemainingProblem:
     """Return why clients stalled until the end of the fault in an event that was run with a step of the advice."""
     failures = _event_failures(row)
     if row.measured.waited_for_healing == (CONSUMERS,):  # sends went on

@@ -242,7 +242,7 @@ class AdviceRuns:
             return COST_OF_DISK
         changes = self.steps[goal].changes
         changed_by_placement = [event.name for event in self._events if event.after(changes) is not event]
-        stalled = [name for name in self._curable_stalls if not self._has_known_loss(name)]
+        stalled = [name for name in self._curable_outages if not self._has_known_loss(name)]
         return (*COST_OF_DISK, *COST_OF_COPIES, *stalled[:1], *changed_by_placement)
 
     def _has_known_loss(self, event: str) -> bool:
@@ -265,7 +265,7 @@ class AdviceRuns:
         ]
 
     @property
-    def _curable_stalls(self) -> list[str]:
+    def _curable_outages(self) -> list[str]:
         """The names of the events in which clients waited for a failed node or zone, although a change against that is
         known."""
         waited = {name for name, row in self._baseline_rows.items() if row.measured.waited_for_healing}
@@ -348,11 +348,11 @@ class AdviceRuns:
         """
         found_for_node = self._found_changes(Goal.ONE_NODE)
         found_for_power = self._found_changes(Goal.POWER_CUT)
-        if not (found_for_node or found_for_power or self._curable_stalls):
+        if not (found_for_node or found_for_power or self._curable_outages):
             return {}
         claimed = self._claimed[Goal.ONE_NODE]
         first_step = claimed | found_for_node
-        if self._curable_stalls or any(Failure.BROKER_DOWN in event.failures for event in self._events):
+        if self._curable_outages or any(Failure.BROKER_DOWN in event.failures for event in self._events):
             first_step = with_service(self._baseline, first_step)
         added = {key: value for key, value in found_for_power.items() if claimed.get(key) != value}
         both_steps = first_step | self._baseline.changed(first_step).lacking(added)

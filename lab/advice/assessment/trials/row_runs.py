@@ -23,9 +23,9 @@ from lab.advice.assessment.trials.rows import build_row
 from lab.advice.assessment.trials.sample_cells import SampleRun, can_repeat_in_one_run, extract_samples
 from lab.advice.assessment.trials.samples import MOST_FAILED_RUNS, longest_down_s, samples_wanted
 from lab.advice.assessment.trials.shared_clusters import (
-    carry_over_consumer_stall,
+    carry_over_consumer_outage,
     carry_over_early_acknowledgements,
-    carry_over_producer_stall,
+    carry_over_producer_outage,
     drop_sends_of_other_events,
     duplicates_text,
     events_blamed_for_shared_failure,
@@ -46,7 +46,7 @@ _REPEATED: Final = (
 )
 _WITHOUT_WAITS: Final = "A node waited for a CPU while other runs went on, and the downtime leaves those waits out."
 _OF_REPEATED_FAULT: Final = "This is the result of a run in which the fault came several times."
-_SHARED_STANDSTILL: Final = (
+_SHARED_OUTAGE: Final = (
     "In an earlier run with several events on one cluster, clients stalled without a fault. That counts here."
 )
 _SHARED_EVIDENCE: Final = "The sends in the window are those of an earlier run with several events on one cluster."
@@ -266,9 +266,9 @@ class RowRuns:
             # an unexplained stall is reported once, by the first event of the run
             if self.event_cell is not self.sharing[0]:
                 continue
-            for carry_over in (carry_over_consumer_stall, carry_over_producer_stall):
+            for carry_over in (carry_over_consumer_outage, carry_over_producer_outage):
                 if (outcome := carry_over(shared, row_run.run.outcome)) is not None:
-                    row_run = row_run.replace_outcome(outcome, _SHARED_STANDSTILL)
+                    row_run = row_run.replace_outcome(outcome, _SHARED_OUTAGE)
         return row_run
 
     def _ended_runs(self, cell: EventCell) -> list[RowRun]:

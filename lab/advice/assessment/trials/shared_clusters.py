@@ -192,22 +192,22 @@ def events_blamed_for_shared_failure(shared: Outcome, repetitions: Mapping[str, 
     return blamed
 
 
-def carry_over_consumer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
+def carry_over_consumer_outage(shared: Outcome, repetition: Outcome) -> Outcome | None:
     """Return `repetition`, the run of an event on a new cluster, with the consumers' stall from `shared`, an earlier
     run with several events, so that the repetition does not hide it.
 
     It is the stall that no fault explains. Return None unless `shared` is valid, and its stall is the longer one.
     """
-    shared_stall = shared.consumer_standstill_s
-    if shared.verdict != VALID or shared_stall is None:
+    shared_outage = shared.consumer_standstill_s
+    if shared.verdict != VALID or shared_outage is None:
         return None
-    repeated_stall = repetition.consumer_standstill_s
-    if repeated_stall is not None and repeated_stall[0] >= shared_stall[0]:
+    repeated_outage = repetition.consumer_standstill_s
+    if repeated_outage is not None and repeated_outage[0] >= shared_outage[0]:
         return None
-    return replace(repetition, consumer_standstill_s=shared_stall)
+    return replace(repetition, consumer_standstill_s=shared_outage)
 
 
-def carry_over_producer_stall(shared: Outcome, repetition: Outcome) -> Outcome | None:
+def carry_over_producer_outage(shared: Outcome, repetition: Outcome) -> Outcome | None:
     """Return `repetition`, the run of an event on a new cluster, with the producers' stall from `shared`, an earlier
     run with several events, so that the repetition does not hide it.
 

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from checkers.checks.service.progress_with_quorum import PROVEN_STALLS
+from checkers.checks.service.progress_with_quorum import PROVEN_OUTAGES
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.declarations.bounds import Bounds
 from checkers.declarations.check_names import CheckCode
@@ -160,7 +160,7 @@ def downtime(begin_s, end_s):
     return Record(CheckCode.RECOVERY_TIME, "", Validity.INVALID, anomalies=(exceeded,), details=details)
 
 
-STALL = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details={PROVEN_STALLS: [[GROUP, 15e9, 53e9]]})
+STALL = Record(CheckCode.PROGRESS_WITH_QUORUM, "", Validity.INVALID, details={PROVEN_OUTAGES: [[GROUP, 15e9, 53e9]]})
 
 
 @pytest.mark.parametrize(
