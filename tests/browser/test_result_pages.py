@@ -5,6 +5,7 @@ import json
 import re
 from collections.abc import Callable
 from concurrent.futures import Future
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,7 +18,7 @@ from lab.batch.executors import LocalExecutor
 from lab.batch.forking_executor import ForkingExecutor
 from lab.cli.main import main
 from lab.stages.results.outcome import Fault, Outcome
-from tests.assessments import LOSING, SAFE, assessment, candidate, row_with
+from tests.assessments import LOSING, SAFE, assessment, candidate
 from tests.browser.conftest import Open
 from tests.browser.paper import PAPERS, within_sheet
 
@@ -29,7 +30,7 @@ WARNINGS = (
     ResultWarning(WarningKind.CAVEAT, "On the downtime.", (Figure.DOWNTIME,)),
 )
 KEPT = Outcome("valid", lost=0, acknowledged=4020, rto_s=(1, 2), faults=(Fault(title="kill"),), remarks=WARNINGS)
-LOST = row_with(KEPT, verdict="invalid", lost=1630, why=("1,630 messages are lost.",))
+LOST = replace(KEPT, verdict="invalid", lost=1630, why=("1,630 messages are lost.",))
 both_results = pytest.mark.parametrize("outcome", [KEPT, LOST], ids=["passing", "failing"])
 
 Lab = Callable[[str, Outcome], str]

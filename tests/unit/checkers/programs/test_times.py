@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from checkers.history.gaps import longest_gap_s
 from checkers.programs import standstill
 from checkers.programs.faults import last_end_ns
 from checkers.programs.handling import idle_consumers, skipped_at_start, stall_finding
@@ -80,8 +81,8 @@ def test_a_fault_interrupts_a_program_whose_next_key_was_not_yet_overdue(keys, s
 
 
 def test_only_pauses_that_reach_into_the_period_count():
-    assert standstill.longest_silence_s(times(0, 10, 11, 13.1234, 30), ns(10), ns(13.1234)) == 2.123
-    assert standstill.longest_silence_s(times(1), 0, ns(9)) is None
+    assert longest_gap_s(times(0, 10, 11, 13.1234, 30), (ns(10), ns(13.1234))) == 2.123
+    assert longest_gap_s(times(1), (0, ns(9))) is None
 
 
 @pytest.mark.parametrize(("key", "is_served"), [(20.25, False), (20.3, True), (21.9, True), (22, False)])
