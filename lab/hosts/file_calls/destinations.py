@@ -79,7 +79,7 @@ class Destinations:
             ends = _tcp_ports(call.thread)
             if (own[1], 0) in ends:  # it answers a request, as a service does
                 return None
-            is_cluster = ends.isdisjoint([(peer[1], 0), (peer[1], own[1])])  # the host has redirected it
+            is_cluster |= ends.isdisjoint([(peer[1], 0), (peer[1], own[1])])  # the host has redirected it
         return Destination(Sink.CLUSTER if is_cluster else Sink.PEER, f"{address}:{peer[1]}")
 
 
