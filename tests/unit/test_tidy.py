@@ -76,3 +76,17 @@ def test_each_way_to_import_a_test_file_is_noticed() -> None:
     ]
     for statement in statements:
         assert imported_test_files(statement, {"test_one"}) == {"test_one"}
+
+
+def test_no_package_imports_a_name_lazily_that_one_of_its_modules_has() -> None:
+    """The import of that module would replace the name, whenever it happens to come first."""
+    clashes = [
+        f"{path.relative_to(ROOT)}: {name}"
+        for path in modules(*PACKAGES)
+        if path.name == "__init__.py"
+        for node in ast.parse(path.read_text()).body
+        if isinstance(node, ast.ImportFrom) and node.is_lazy
+        for name in (alias.asname or alias.name for alias in node.names)
+        if (path.parent / f"{name}.py").exists() or (path.parent / name / "__init__.py").exists()
+    ]
+    assert clashes == []

@@ -12,7 +12,7 @@ from lab.systems.compose.services import RunningService, Service
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT
 from lab.systems.kafka.compose.passwords import logins
 from lab.systems.kafka.settings import DECLARED
-lazy from lab.systems.kafka.compose.survey import survey
+lazy from lab.systems.kafka.compose.survey import survey as survey_of
 lazy from lab.systems.kafka.compose.system import KafkaInContainers
 
 OWN_VARIABLE: Final = re.compile(r"(KAFKA_(?:CFG_)?)(?:\w*LISTENERS|NODE_ID|BROKER_ID|PROCESS_ROLES|ZOOKEEPER_CONNECT)")
@@ -35,7 +35,7 @@ class KafkaComposeDriver(ComposeDriver):
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
         """See `ComposeDriver`."""
-        return survey(recognized, running)
+        return survey_of(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `ComposeDriver`."""

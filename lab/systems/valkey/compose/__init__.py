@@ -11,7 +11,7 @@ from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.valkey.compose.passwords import logins
 from lab.systems.valkey.settings import DECLARED, is_of_sentinel
-lazy from lab.systems.valkey.compose.survey import survey
+lazy from lab.systems.valkey.compose.survey import survey as survey_of
 lazy from lab.systems.valkey.compose.system import ValkeyInContainers
 
 
@@ -29,7 +29,7 @@ class ValkeyComposeDriver(ComposeDriver):
 
     def survey(self, recognized: Mapping[str, Sequence[int]], running: Mapping[str, RunningService]) -> Survey:
         """See `ComposeDriver`."""
-        return survey(recognized, running)
+        return survey_of(recognized, running)
 
     def system(self, survey: Survey, services: Mapping[str, Service]) -> Any:
         """See `ComposeDriver`."""
