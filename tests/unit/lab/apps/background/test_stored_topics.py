@@ -102,7 +102,7 @@ class Cluster:
                 return asyncio.run(other_topics(self, (), command["topic"]))
             return asyncio.run(self.known.read(command["topic"], self.faults, whole=command["whole"]))
 
-        programs = {"handled": self.handled.copy, "habits": lambda topic: self.habits}
+        programs = {"handled": self.handled.copy, "behaviours": lambda topic: self.habits}
         return Messages(topic, None, None, typed_ask(ask), lambda topic, missing, _: Lost(missing), **programs).lost(
             keys
         )
