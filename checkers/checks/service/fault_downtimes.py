@@ -217,7 +217,7 @@ class _TimelineDowntimes:
         if not has_taken_effect(fault) or (
             fault.injected is Proof.FALSE and all(o.fault is not fault for o in counted)
         ):
-            return replace(unmeasured, gap=(begin, begin))
+            return replace(unmeasured, possible=gap, gap=(begin, begin))
         if counted:
             return self._with_outages(unmeasured, counted, next_injection)
         if older:

@@ -90,7 +90,7 @@ def _record_outages(facts: Facts, of_faults: set[Outage], findings: Findings) ->
     notable = [one for one in _outages_of_load(facts, Direction.SEND) if is_notable(facts, one)]
     hit = {one.fault.id for one in notable if one.fault}
     of_faults = {one for one in of_faults if one.fault and one.fault.id in hit}  # each may stand for a notable one
-    rows = []
+    rows: list[dict[str, Any]] = []
     for outage in distinct_outages(
         dict.fromkeys([*notable, *sorted(of_faults, key=lambda one: one.timeline.name)]), of_faults
     ):
@@ -182,10 +182,9 @@ def _judge_fault(
         if allowed_s is not None:
             findings.doubt(f"{fault.kind} ({fault.id}): no {'sends' if is_of_sends else 'deliveries'} to measure")
         return
-    if not _has_figure(downtime):
-        return
-    metric = f"RTO {fault.id} s" if is_of_sends else f"consumer RTO {fault.id} s"
-    findings.metrics[metric] = (round(downtime.lower, 3), round(downtime.upper, 3))
+    if _has_figure(downtime):
+        metric = f"RTO {fault.id} s" if is_of_sends else f"consumer RTO {fault.id} s"
+        findings.metrics[metric] = (round(downtime.lower, 3), round(downtime.upper, 3))
     if allowed_s is None or _most_s(downtime) <= allowed_s or _is_judged_under_other_fault(downtime, by_fault):
         return
     reason = _why_unproven(facts, downtime, allowed_s)

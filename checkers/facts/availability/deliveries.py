@@ -241,8 +241,8 @@ def reading_timeline(facts: Facts) -> Timeline:
     is_consumer_read = _reads_of_consumers(facts)
     is_delivered_entry = _entries_of(facts, is_consumer_read)
     load_pauses = _idle_time_of_readers(facts, is_delivered_entry)
-    rows = np.flatnonzero(is_consumer_read & _got_new_message_or_failed(facts, is_delivered_entry, load_pauses))
-    rows = _one_row_per_call(facts, rows)
+    is_counted = is_consumer_read & _got_new_message_or_failed(facts, is_delivered_entry, load_pauses)
+    rows = _one_row_per_call(facts, np.flatnonzero(is_counted))
     reads, time = facts.history.reads, facts.history.events.time
     begin, end, answer = (
         time[reads.invoked[rows]],

@@ -87,7 +87,7 @@ def find_outages(timeline: Timeline, faults: Sequence[RecordedFault], load: Span
     rows = np.flatnonzero(has_failed | has_waited)
     rows = rows[np.argsort(counted.begin[rows], kind="stable")]
 
-    until = np.where(has_waited, wait_end, counted.begin)
+    until = np.where(has_waited, wait_end, counted.begin).astype(np.int64)
     noticed = np.where(has_failed, counted.begin, counted.begin + MIN_OUTAGE_NS)
     is_lone = _is_lone_last_request(counted, faults)
     after = np.where(is_lone, np.minimum(counted.end[is_lone].max(initial=0), load[1]), after)

@@ -50,8 +50,15 @@ def _all_sends(facts: Facts) -> Timeline:
     """Return every send of the history, in its order."""
     sends, time = facts.history.sends, facts.history.events.time
     end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
+    begin = time[sends.invoked]
+    for event in facts.history.lab("transaction"):
+        if pause_s := event.value.get("pause_s"):  # the lab itself has waited so long before it asked for the commit
+            numbers = [facts.history.value_numbers.get(value) for value in event.value["values"]]
+            rows = facts.logs.send_by_value[[number for number in numbers if number is not None]]
+            rows = rows[rows >= 0]
+            begin[rows] = np.minimum(begin[rows] + round(pause_s * 1e9), end[rows])
     answers = send_answers(facts)
-    return Timeline(Requests.SENDS, "", time[sends.invoked], end, answers, facts.idle, sends.intended, facts.send_queue)
+    return Timeline(Requests.SENDS, "", begin, end, answers, facts.idle, sends.intended, facts.send_queue)
 
 
 def _sends_of_load(facts: Facts) -> tuple[Timeline, Mask]:

@@ -215,7 +215,9 @@ class TransactionLoop:
         ending = ending_of(messages[0].value, self._load.undecided_share)
         aborts = inputs is None and self._rng.random() < ABORT_SHARE
         f = "rollback" if aborts or ending is Ending.NEVER else "send"
-        together = {"name": transactor.name, "values": [message.value for message in messages]}
+        together: dict[str, object] = {"name": transactor.name, "values": [message.value for message in messages]}
+        if ending is Ending.LATE:
+            together["pause_s"] = LATE_END_S
         context.journal.write(LAB, "info", "transaction", together if inputs is None else together | {"inputs": inputs})
         tears = f == "send" and self._shows(ClientFlaw.COMMIT_HALF)
         asked_commit = tears
