@@ -1,4 +1,4 @@
-"""Which nodes and clients take part in serving a group at a given time, and how many of them a send needs."""
+"""A replica group's members, quorum and promotions over time, its clients, and when their requests ended."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""The known defects into which a piece of advice leads, and the words with which all advice says so. Pure."""
+"""Picks the release to advise, and warns of the known defects that a change of version or mode adds. Pure."""
 
 from collections.abc import Sequence
 

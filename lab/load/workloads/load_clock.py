@@ -1,5 +1,5 @@
-"""The clock of the load: operations start at their scheduled times and never wait for the answers to others (open
-loop).
+"""The clocks of the load and of the faults. Operations start at their scheduled times and never wait for the answers to
+others (open loop). The faults' clock also stands still while the machine stalls.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Lays the changes of a remedy over the tables of a plan: first the topology, and then the settings."""
+"""Applies a remedy to a plan, first its topology and then its settings, and lists the changes that a plan lacks."""
 
 from collections.abc import Mapping
 from typing import Any

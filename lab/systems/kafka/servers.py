@@ -1,4 +1,4 @@
-"""The server.properties and the command of a broker or a controller."""
+"""The server.properties and the command of a broker or a controller, and the cached formatting of its store."""
 
 import hashlib
 import json

@@ -1,4 +1,6 @@
-"""Gives the reading of a cluster the producers and consumers that its applications' libraries and code show."""
+"""Adds the producers, consumers and topics that applications' libraries and code show to the reading of a cluster,
+with what is assumed about them, and which of their values cannot be read.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
