@@ -148,7 +148,7 @@ from lab.hosts.networking.hosts import Hosts
 from lab.hosts.networking.network import LabNetwork, LeverName
 async def story():
     hosts = Hosts.build(["a", "b", "c"])
-    network = LabNetwork(hosts, lever=LeverName.NFT)
+    network = LabNetwork(hosts, injector=LeverName.NFT)
     await network.open()
     cut = frozenset({("a", "b")})
     await network.cut("f1", cut)
