@@ -90,7 +90,8 @@ def _dump_line(record):
 
 
 ADDITIONS = {
-    "lab.systems.system_files.load_clients.client_needs.unmet_needs": lambda *_: {},
+    "lab.systems.system_files.driver.unmet_needs": lambda *_: {},
+    "lab.systems.system_files.plan_checks.unmet_needs": lambda *_: {},
     "lab.systems.system_files.load_clients.clients.FileProcess.send_delayed": _send_delayed,
     "lab.systems.system_files.adapter.Abilities": partial(
         Abilities, held_back=_held_back, release_within_s=RELEASE_WITHIN_S
