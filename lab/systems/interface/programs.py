@@ -19,8 +19,11 @@ class Entrance:
     ``role``, by default the brokers."""
 
     port: int
+    """The port on localhost."""
     role: str = ""
+    """The role of the nodes that it leads to; empty for the brokers."""
     only_leader: bool = False
+    """Whether it leads only to the leader, as for a master of Valkey."""
 
 
 @dataclass(frozen=True, slots=True)
