@@ -204,9 +204,12 @@ def _apply_queue(
     arguments = {} if queue is None or file is None else _members(queue.get("arguments"), file)
     vhost = "/" if queue is None else queue.get("vhost", "/")
     member = _members(queue, file).get("type") if file else None
-    if queue is not None and file is not None and not isinstance(queue, QueueOfPolicy):
-        _read_durability(reading, queue, file, arguments)
+    has_type = TYPE in arguments or reading.wanted_mode in QUEUE_TYPES
     kind = _take_type(reading, definitions, nodes, vhost, member, arguments, isinstance(queue, QueueOfPolicy))
+    if queue is not None and file is not None and not (reading.is_dump or isinstance(queue, QueueOfPolicy)):
+        _name_quoted_switches(reading, queue, file)
+        if queue.get("durable") is False and not has_type and kind != "classic":  # no default type applies to it
+            reading.put("topic", TYPE, kind := "classic")
     if listed_size and kind == "quorum":
         arguments[GROUP_SIZE] = listed_size
     if queue is None or isinstance(queue, QueueOfPolicy):
@@ -247,13 +250,9 @@ def _keep_for_audit(reading: Reading, queue: JsonObject, file: TextFile) -> None
             reading.keep_for_audit(f"topic.{key}", entries[key])
 
 
-def _read_durability(reading: Reading, queue: JsonObject, file: TextFile, arguments: dict[str, Entry]) -> None:
-    """A transient queue without a type among its ``arguments`` is a classic one, whatever the default is. An import
-    takes no switch in quotes."""
+def _name_quoted_switches(reading: Reading, queue: JsonObject, file: TextFile) -> None:
     members = _members(queue, file)
-    if not reading.is_dump and queue.get("durable") is False and TYPE not in arguments:
-        arguments[TYPE] = Entry(TYPE, "classic", file, 0)
-    for key in () if reading.is_dump else ("durable", "auto_delete"):
+    for key in ("durable", "auto_delete"):
         if queue.get(key) in ("true", "false"):
             reading.name_unjudged(key, members[key], "an import refuses its value in quotes", Effect.UNKNOWN)
 
