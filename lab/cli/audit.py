@@ -31,7 +31,7 @@ lazy from lab.advice.audit.sarif import build_sarif_log
 lazy from lab.advice.audit.sources import AuditOptions, audit_source, audit_unwrapped
 lazy from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster, is_topology, read_cluster
 lazy from lab.advice.brokers.rocketmq.deployment.described import unwrapped_cluster
-lazy from lab.advice.brokers.rocketmq.deployment.overview import with_omissions
+lazy from lab.advice.brokers.rocketmq.deployment.overview import with_unjudged
 lazy from lab.advice.brokers.rocketmq.running_cluster import running_cluster
 lazy from lab.advice.findings.finding import Finding
 lazy from lab.batch.suite import Execution
@@ -208,7 +208,7 @@ def _save_and_prove(result: Audit, asked: dict[str, Any]) -> tuple[list[Row], li
     if not isinstance(cluster := result.nodes, DeployedCluster):
         raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:
-        save_topology(with_omissions(cluster, result.omissions), asked["save"])
+        save_topology(with_unjudged(cluster, result.unjudged_items), asked["save"])
     if not asked["prove"]:
         return [], []
     execution = Execution(jobs=asked["jobs"], scheduler=asked["scheduler"], fresh=asked["fresh"])

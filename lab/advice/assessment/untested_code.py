@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from lab.advice.audit.audit import audit_cluster, unjudged_topics_omission
-from lab.advice.audit.omission_rules import omission_findings
+from lab.advice.audit.audit import audit_cluster, unjudged_topics
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.config_parsing.client_values import ClientValue
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.config_parsing.inventory import Inventory
@@ -26,8 +26,8 @@ def untested_code_findings(configuration: Configuration, tested: Subject) -> lis
         findings = audit_cluster(with_code).findings
     except PlanError as error:
         reason = f"the audit cannot judge the applications: {' '.join(str(error).split())}"
-        omission = unjudged_topics_omission(reason, (), ())
-        return omission_findings([omission]) if configuration.inventory.libraries else []
+        unjudged_item = unjudged_topics(reason, (), ())
+        return unjudged_findings([unjudged_item]) if configuration.inventory.libraries else []
     untested = [
         value
         for value in _application_values(with_code.inventory)

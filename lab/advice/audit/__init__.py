@@ -1,7 +1,7 @@
 """Judges clusters as their owners run them, without a run.
 
 * `sources`: audits each cluster of what a user names; `audit`: all topics of one cluster; `judging`: one topic
-* `catalogue`: all rules: those of `rules`, `forecast_losses`, `version_rules`, `omission_rules`, `baseline` and each
+* `catalogue`: all rules: those of `rules`, `forecast_losses`, `version_rules`, `unjudged_rules`, `baseline` and each
   system's own
 * `rule_input` and `hazard_rule`: what the rules check, and parts that they share
 * `measures`: a topic's guarantees as comparable numbers; `shared_fixes`: whether a fix harms other topics
@@ -10,7 +10,7 @@
 * `baseline`: whether clusters promise less than they did
 * `proof`: lets each failure domain of a RocketMQ cluster fail
 
-A *subject* is one topic with the settings of its cluster and its clients. An *omission* is something that was not
+A *subject* is one topic with the settings of its cluster and its clients. An *unjudged item* is something that was not
 judged. A finding is *folded* if the screen only counts or names it, and --all shows it in full.
 
 A topic is judged with and without the defaults of its client libraries, so that these hide no other finding.

@@ -10,16 +10,16 @@ from lab.advice.advisors import advisor_named, advisor_of
 from lab.advice.audit.compose_findings import mark_compose_findings
 from lab.advice.audit.forecast_losses import with_forecast_errors
 from lab.advice.audit.judging import Judge, node_findings
-from lab.advice.audit.omission_rules import omission_findings
 from lab.advice.audit.result import Audit, Group, JudgedTopic, merge_findings
 from lab.advice.audit.shared_fixes import FixCheck
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.audit.version_rules import differently_exposed, follows_procedure, version_findings
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.config_parsing.inventory import Inventory, TopicId
 from lab.advice.discovery.users_cluster import UnappliedFiles
 from lab.advice.events.known_defects import known_defects_of
 from lab.advice.findings.finding import Finding
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.grouping import grouped
 from lab.errors import PlanError
 from lab.plan.mistakes import Source
@@ -40,8 +40,8 @@ class _TopicResults:
 
     findings: list[Finding] = field(default_factory=list)
     groups: list[Group] = field(default_factory=list)  # the worst first
-    unjudged_topics: list[Omission] = field(default_factory=list)
-    unjudged_settings: list[Omission] = field(default_factory=list)
+    unjudged_topics: list[UnjudgedItem] = field(default_factory=list)
+    unjudged_settings: list[UnjudgedItem] = field(default_factory=list)
 
 
 def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = (), plan: Plan | None = None) -> Audit:
@@ -59,9 +59,9 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
     results = _judge_all_topics(inventory, judge, fix_check, arguments)
     subjects = [group.judged.subject for group in results.groups]
 
-    omissions = [*dict.fromkeys((*inventory.omissions, *judge.client_omissions, *results.unjudged_topics))]
+    unjudged_items = [*dict.fromkeys((*inventory.unjudged_items, *judge.unjudged_clients, *results.unjudged_topics))]
     findings = [fix_check.check_fix(finding) for finding in mark_compose_findings(results.findings, configuration)]
-    findings += omission_findings(omissions)
+    findings += unjudged_findings(unjudged_items)
     # Servers that the lab has only made up have no version whose defects could be reported.
     has_servers = not inventory.has_stand_in and not inventory.has_only_clients
     exposed = differently_exposed(subjects) if has_servers else []
@@ -83,8 +83,8 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
         noun=inventory.noun,
         files=configuration.files,
         conditions=[*configuration.topic_lines, *configuration.conditions, *without_effect],
-        omissions=tuple(dict.fromkeys((*omissions, *results.unjudged_settings))),
-        cluster_omissions=(*inventory.omissions, *judge.client_omissions),
+        unjudged_items=tuple(dict.fromkeys((*unjudged_items, *results.unjudged_settings))),
+        unjudged_of_cluster=(*inventory.unjudged_items, *judge.unjudged_clients),
         nodes=inventory.nodes,
         judge=judge.judge,
         judge_topic=judge.judge_topic,
@@ -113,18 +113,18 @@ def _judge_all_topics(
             judged = judge.judge_topic(first)
         except PlanError as error:
             settings = inventory.topics[first] if first else None
-            results.unjudged_topics.append(unjudged_topics_omission(str(error), names, settings))
+            results.unjudged_topics.append(unjudged_topics(str(error), names, settings))
             continue
         for finding in judged.findings:
             command = _reproduction_command(finding, judged, first, arguments)
             results.findings.append(replace(finding, topics=names, command=command))
         fix_check.add(names, judged)
-        results.unjudged_settings += judged.omissions
+        results.unjudged_settings += judged.unjudged_items
         guarantees = tuple((title, measure.value) for title, measure in judged.measures.items())
         _, group_topics = by_guarantees.setdefault((guarantees, judged.rank), (judged, []))
         group_topics.extend(topics)
     if not by_guarantees:
-        reasons = dict.fromkeys(omission.what for omission in results.unjudged_topics[:READ_SINGLY])
+        reasons = dict.fromkeys(unjudged_item.what for unjudged_item in results.unjudged_topics[:READ_SINGLY])
         raise PlanError("\n".join(reasons))
     results.groups = [Group(tuple(topics), judged) for judged, topics in by_guarantees.values()]
     for judged in judge.judge_weak_declarations():
@@ -148,15 +148,15 @@ def audit_refused_cluster(system: str, inventory: Inventory, place: Place, error
     """Return the audit of a cluster whose settings were rejected with ``error``. It predicts no losses, and has only
     the reason for the rejection and the findings that can be made about single nodes."""
     reason = "; ".join(error.mistakes) if isinstance(error, UnappliedFiles) else " ".join(str(error).split())
-    refusal = Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING)
-    omissions = tuple(dict.fromkeys((*inventory.omissions, refusal)))
-    findings = merge_findings([*node_findings(advisor_named(system), inventory), *omission_findings(omissions)])
+    refusal = UnjudgedItem(UnjudgedKind.TOPIC_OR_CLUSTER, place, reason, Relevance.DECIDING)
+    unjudged_items = tuple(dict.fromkeys((*inventory.unjudged_items, refusal)))
+    findings = merge_findings([*node_findings(advisor_named(system), inventory), *unjudged_findings(unjudged_items)])
     overview = (system, *inventory.overview)
     return Audit(
         findings,
         overview=overview,
         system=system,
-        omissions=omissions,
+        unjudged_items=unjudged_items,
         nodes=inventory.nodes,
         misread_lines=inventory.misread_lines,
     )
@@ -185,12 +185,12 @@ def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:
     return [*grouped(topics, lambda topic: topics[topic]).values()]
 
 
-def unjudged_topics_omission(reason: str, names: tuple[str, ...], settings: Hashable) -> Omission:
+def unjudged_topics(reason: str, names: tuple[str, ...], settings: Hashable) -> UnjudgedItem:
     """Return the record that the topics ``names`` could not be judged for this ``reason``. It has a checksum of their
     ``settings``, so that a comparison with an earlier version (--baseline) notices when these change."""
     place = replace(NOWHERE, name="".join(names[:1]))
     digest = digest_of(*names, _canonical_text(settings))
-    return Omission(Omitted.TOPIC_OR_CLUSTER, place, reason, Weight.DECIDING, digest=digest, topics=names)
+    return UnjudgedItem(UnjudgedKind.TOPIC_OR_CLUSTER, place, reason, Relevance.DECIDING, digest=digest, topics=names)
 
 
 def _canonical_text(settings: object) -> str:

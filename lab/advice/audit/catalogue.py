@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from lab.advice.advisors import advisor_named, readers
-from lab.advice.audit import omission_rules, version_rules
+from lab.advice.audit import unjudged_rules, version_rules
 from lab.advice.audit.baseline import rules as baseline_rules
 from lab.advice.audit.forecast_losses import forecast_loss
 from lab.advice.audit.judging import common_rules
@@ -17,7 +17,7 @@ def catalogue() -> Mapping[str, Sequence[Rule[Any]]]:
     return {
         "All brokers": (*common_rules(), forecast_loss, *version_rules.RULES),
         **{title: rules for title, rules in system_rules.items() if rules},
-        "What was not judged": omission_rules.RULES,
+        "What was not judged": unjudged_rules.RULES,
         "With `--baseline`": baseline_rules.RULES,
     }
 

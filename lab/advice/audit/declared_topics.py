@@ -7,11 +7,11 @@ may declare further topics that the lab does not see, so the result is never a p
 from dataclasses import replace
 from typing import Final
 
-from lab.advice.audit.omission_rules import omission_findings
 from lab.advice.audit.result import JudgedTopic
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.config_parsing.client_values import ClientValue
 from lab.advice.events.user_topic import Subject
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.errors import PlanError
 from lab.plan.settings.assignments import Assignment, Layer, Origin, slot_of
 
@@ -36,7 +36,7 @@ def keep_declaration_findings(judged: JudgedTopic, value: ClientValue) -> Judged
         for finding in judged.findings
         if finding.where == str(value.places[0])
     )
-    return replace(judged, findings=tuple(findings), omissions=(), is_declared_in_code=True)
+    return replace(judged, findings=tuple(findings), unjudged_items=(), is_declared_in_code=True)
 
 
 def topic_declared_in_code(subject: Subject) -> Subject | None:
@@ -67,14 +67,16 @@ def note_other_topics_unjudged(judged: JudgedTopic) -> JudgedTopic:
     assert value is not None
     noun = inventory.noun
     setting = f"{value.setting.removeprefix('topic.')}={value.text}"
-    omission = Omission(
-        Omitted.TOPIC_OR_CLUSTER,
+    unjudged_item = UnjudgedItem(
+        UnjudgedKind.TOPIC_OR_CLUSTER,
         value.places[0],
         f"the source code declares a {noun} with {setting}; the result holds only for such {noun}s",
-        Weight.DECIDING,
+        Relevance.DECIDING,
         next_step=f"if all that matter have it, pass --set {value.setting}={value.text}; or audit a dump",
         cost=f"a {noun} with the default has one copy",
         digest=digest_of(setting),
     )
-    findings = (*judged.findings, *omission_findings([omission]))
-    return replace(judged, findings=findings, omissions=(*judged.omissions, omission), is_declared_in_code=True)
+    findings = (*judged.findings, *unjudged_findings([unjudged_item]))
+    return replace(
+        judged, findings=findings, unjudged_items=(*judged.unjudged_items, unjudged_item), is_declared_in_code=True
+    )

@@ -24,15 +24,15 @@ from lab.advice.audit.library_clients import (
     merge_library_result,
 )
 from lab.advice.audit.measures import compute_measures
-from lab.advice.audit.omission_rules import omission_findings
 from lab.advice.audit.result import JudgedTopic
 from lab.advice.audit.rule_input import RuleInput
 from lab.advice.audit.rules.replication import ONE_COPY, early_acknowledgement
 from lab.advice.audit.rules.service import QUORUM_RULES
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.audit.version_rules import known_defect, open_defects
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.config_parsing.inventory import Client, Inventory, TopicId
-from lab.advice.config_parsing.ledger import omissions_of
+from lab.advice.config_parsing.ledger import unjudged_items_of
 from lab.advice.events.catalogue import events_of
 from lab.advice.events.claimed_advice import promising_advice
 from lab.advice.events.consumer_absence import CONSUMER_AWAY
@@ -43,9 +43,9 @@ from lab.advice.events.user_topic import Subject, subject_of
 from lab.advice.findings.finding import Finding, Severity, Where
 from lab.advice.findings.forecast import Failure, Forecast, Loss
 from lab.advice.findings.hazards import limits_of_absence
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.findings.rule import Rule, rules_in
 from lab.advice.findings.setup_mistakes import MistakeKind
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.apps.fault_steps.target import NotApplicableError, Target
 from lab.errors import PlanError
 from lab.plan.plan import Plan
@@ -72,10 +72,10 @@ def node_findings(advisor: Advisor, inventory: Inventory) -> list[Finding]:
     if inventory.nodes is None:
         return []
     is_incomplete = any(
-        omission.kind in (Omitted.FILE, Omitted.NODE)
-        and omission.place.path.parts
-        and omission.weight is Weight.DECIDING
-        for omission in inventory.omissions
+        unjudged_item.kind in (UnjudgedKind.FILE, UnjudgedKind.NODE)
+        and unjudged_item.place.path.parts
+        and unjudged_item.relevance is Relevance.DECIDING
+        for unjudged_item in inventory.unjudged_items
     )
     findings = []
     for rule in advisor.audit_rules():
@@ -115,7 +115,7 @@ class Judge:
         self._client_results: dict[Hashable, tuple[list[Client], list[JudgedTopic]]] = {}  # by the topic's settings
         stated = merge_equal_clients([client for client in configuration.inventory.clients if not client.is_assumed])
         refused = _refused_clients(configuration, plan, [client for client in stated if not client.is_in_code])
-        self.client_omissions = [*refused.values()]
+        self.unjudged_clients = [*refused.values()]
         self._clients = [client for client in stated if client not in refused]
         self._has_several_clients = len({client.side for client in self._clients}) < len(stated)
 
@@ -130,12 +130,12 @@ class Judge:
         weakest_clients, client_results = self._client_results[settings]
         judged = self.judge_with_clients(topic, weakest_clients)
         findings = {(finding.kind, finding.problem, finding.where): finding for finding in judged.findings}
-        omissions = dict.fromkeys(judged.omissions)
+        unjudged_items = dict.fromkeys(judged.unjudged_items)
         for result in client_results:
-            omissions |= dict.fromkeys(result.omissions)
+            unjudged_items |= dict.fromkeys(result.unjudged_items)
             for finding in result.findings:
                 findings.setdefault((finding.kind, finding.problem, finding.where), finding)
-        return replace(judged, findings=tuple(findings.values()), omissions=tuple(omissions))
+        return replace(judged, findings=tuple(findings.values()), unjudged_items=tuple(unjudged_items))
 
     def _judge_each_client(self, topic: TopicId | None) -> tuple[list[Client], list[JudgedTopic]]:
         """Judge a topic once with each client. Return the least safe producer and consumer, and the results for all
@@ -207,14 +207,16 @@ class Judge:
         common = [finding for rule in common_rules() for finding in rule.findings(rule_input, sources=sources)]
         common = _attribute_to_missing_nodes(common)
         misread = {str(line.place) for line in self._configuration.inventory.misread_lines}  # they have findings
-        omissions = tuple(omissions_of([one for one in subject.unbuilt.unjudged if str(one.place) not in misread]))
-        findings = [*_combine_findings(self._node_findings, common, subject), *omission_findings(omissions)]
+        unjudged_items = tuple(
+            unjudged_items_of([one for one in subject.unbuilt.unjudged if str(one.place) not in misread])
+        )
+        findings = [*_combine_findings(self._node_findings, common, subject), *unjudged_findings(unjudged_items)]
         return JudgedTopic(
             subject=subject,
             forecasts=_complete_forecasts(shared.forecasts, subject, findings),
             findings=tuple(findings),
             measures=compute_measures(subject, shared.forecasts),
-            omissions=omissions,
+            unjudged_items=unjudged_items,
         )
 
     def _shared_forecasts(self, subject: Subject) -> _Forecasts:
@@ -249,7 +251,7 @@ def _weakest_first(judged: JudgedTopic) -> tuple[object, ...]:
     return judged.rank, [measure.value for measure in judged.measures.values()]
 
 
-def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence[Client]) -> dict[Client, Omission]:
+def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence[Client]) -> dict[Client, UnjudgedItem]:
     """Return each client whose settings cannot work, with the record that it was not judged and why. The clients are
     tried with the first topic that works without them, so that a faulty topic is not blamed on them."""
 
@@ -266,7 +268,7 @@ def _refused_clients(configuration: Configuration, plan: Plan, clients: Sequence
     for topic in _distinct_topics(configuration.inventory):
         if not refusal_reason(topic, ()):
             reasons = {client: refusal_reason(topic, [client]) for client in clients}
-            return {client: _client_omission(client, reason) for client, reason in reasons.items() if reason}
+            return {client: _unjudged_client(client, reason) for client, reason in reasons.items() if reason}
     return {}
 
 
@@ -275,11 +277,13 @@ def _distinct_topics(inventory: Inventory) -> list[TopicId | None]:
     return [*{settings: topic for topic, settings in inventory.topics.items()}.values()] or [None]
 
 
-def _client_omission(client: Client, reason: str) -> Omission:
-    """Return the omission which says that a client was not judged, since its settings cannot work."""
+def _unjudged_client(client: Client, reason: str) -> UnjudgedItem:
+    """Return the unjudged item which says that a client was not judged, since its settings cannot work."""
     digest = digest_of(*sorted(f"{name}={entry.value}" for name, entry in client.part.entries.items()))
     what = f"the settings of this {client.side} cannot work: {reason}"
-    return Omission(Omitted.FILE, client.part.file.place(), what, Weight.DECIDING, "correct them", digest=digest)
+    return UnjudgedItem(
+        UnjudgedKind.FILE, client.part.file.place(), what, Relevance.DECIDING, "correct them", digest=digest
+    )
 
 
 def _attribute_to_missing_nodes(findings: Sequence[Finding]) -> list[Finding]:

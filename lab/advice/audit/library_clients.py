@@ -213,5 +213,5 @@ def keep_client_findings(judged: JudgedTopic) -> JudgedTopic:
         for finding in judged.findings
         if _is_about_client(finding, judged.subject) and finding.basis is not Basis.ASSUMED_CLIENT
     ]
-    omitted = [finding for finding in judged.findings if finding.counted is Counted.AS_OMISSION or finding.comes_first]
+    omitted = [finding for finding in judged.findings if finding.counted is Counted.AS_UNJUDGED or finding.comes_first]
     return replace(judged, findings=(*findings, *omitted), forecasts=())

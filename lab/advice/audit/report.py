@@ -73,9 +73,9 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
 
 def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
     """Return a paragraph of lines for each entry. The entries about what was not judged share the last paragraph."""
-    omission_lines = [line for entry in entries if entry.is_omission for line in entry_lines(entry, style)]
-    paragraphs = [list(entry_lines(entry, style)) for entry in entries if not entry.is_omission]
-    return [*paragraphs, omission_lines]
+    unjudged_lines = [line for entry in entries if entry.unjudged_is for line in entry_lines(entry, style)]
+    paragraphs = [list(entry_lines(entry, style)) for entry in entries if not entry.unjudged_is]
+    return [*paragraphs, unjudged_lines]
 
 
 def audit_document(audit: Audit, *, shows_all: bool = False) -> Iterator[Block]:
@@ -87,8 +87,8 @@ def audit_document(audit: Audit, *, shows_all: bool = False) -> Iterator[Block]:
     yield Paragraph(summary.cache_sentence(audit, selection))
     cache_errors = [Entry((finding,)) for finding in selection.cache_findings if finding.is_error]
     entries = [*selection.entries, *cache_errors]
-    for title, is_omission in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
-        yield Section(title, [findings_table([entry for entry in entries if entry.is_omission is is_omission])])
+    for title, unjudged_is in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
+        yield Section(title, [findings_table([entry for entry in entries if entry.unjudged_is is unjudged_is])])
     yield from (_forecast_section(audit, group, shows_all=shows_all) for group in _forecast_groups(audit))
     yield from map(Paragraph, _further_groups_sentence(audit))
     yield from map(Paragraph, _closing_sentences(audit, selection, shows_all=shows_all))
@@ -201,8 +201,8 @@ def _short_result(audit: Audit) -> str:
     """Return the result of one cluster in a few words, with the ids of its errors, for the list of all clusters."""
     errors = _error_ids(audit.findings)
     parts = [f"fails with {errors}"] if errors else []
-    if audit.configuration is None and audit.omissions:
-        reason = audit.omissions[-1].what  # the last one says why it was refused
+    if audit.configuration is None and audit.unjudged_items:
+        reason = audit.unjudged_items[-1].what  # the last one says why it was refused
         parts.append(f"{NOT_JUDGED}: {textwrap.shorten(reason, REASON_WIDTH, placeholder=' …')}")
     else:
         parts = parts or ["no error"]
@@ -220,7 +220,7 @@ def _client_warning_ids(audit: Audit) -> str:
     Nothing else can be said about such a cluster. Empty for any other cluster."""
     if not audit.has_only_clients:
         return ""
-    warnings = [entry for entry in select_findings(audit).entries if entry.level == "warning" and not entry.is_omission]
+    warnings = [entry for entry in select_findings(audit).entries if entry.level == "warning" and not entry.unjudged_is]
     return ", ".join(dict.fromkeys(entry.ids for entry in warnings))
 
 

@@ -15,7 +15,7 @@ from lab.advice.events.known_defects import defects_json
 from lab.advice.events.user_topic import Subject
 from lab.advice.findings.finding import Extent, Finding, Severity, topics_json
 from lab.advice.findings.forecast import Forecast
-from lab.advice.findings.omission import Omission
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.grouping import grouped
 from lab.errors import ExitCode
 from lab.plan.settings.declared import Scope
@@ -30,7 +30,7 @@ class JudgedTopic:
     forecasts: tuple[Forecast, ...]
     findings: tuple[Finding, ...]
     measures: Measures
-    omissions: tuple[Omission, ...] = ()  # the settings of this topic that were not judged
+    unjudged_items: tuple[UnjudgedItem, ...] = ()  # the settings of this topic that were not judged
     is_declared_in_code: bool = False  # it has a setting with which an application declares a topic
 
     @property
@@ -96,8 +96,8 @@ class Audit:
     files: Sequence[str] = ()
     conditions: Sequence[str] = ()  # sentences about what was assumed
     notes: tuple[str, ...] = ()
-    omissions: tuple[Omission, ...] = ()  # what was not judged; each is also among the findings
-    cluster_omissions: tuple[Omission, ...] = ()  # those that no single topic has
+    unjudged_items: tuple[UnjudgedItem, ...] = ()  # what was not judged; each is also among the findings
+    unjudged_of_cluster: tuple[UnjudgedItem, ...] = ()  # those that no single topic has
     nodes: object = None  # as in `Inventory`
     title: str = ""  # among the clusters of its source
     command: str = ""  # audits this cluster alone
@@ -173,7 +173,7 @@ class Audit:
                 "values": self.assumed_values,
                 "guesses": guesses,
             },
-            "not_judged": [omission.to_json() for omission in self.omissions],
+            "not_judged": [unjudged_item.to_json() for unjudged_item in self.unjudged_items],
             "unread_files": [{"file": name, "why": str(why)} for name, why in self.unread_files.items()],
             "known_defects": defects_json(self.known_defects),
         }

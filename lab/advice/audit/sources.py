@@ -7,9 +7,9 @@ from pathlib import Path
 from checkers.text.passwords import masked_command
 from lab.advice.advisors import readers
 from lab.advice.audit.audit import audit_cluster, audit_refused_cluster
-from lab.advice.audit.omission_rules import omission_findings
 from lab.advice.audit.result import Audit, Audits, merge_findings
 from lab.advice.audit.screen.entries import is_plain_cache
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.config_parsing.configuration import Configuration, Named
 from lab.advice.config_parsing.inventory import Inventory
 from lab.advice.config_parsing.unwrapping import Unwrapped
@@ -57,9 +57,11 @@ def audit_source(source: Path | None, options: AuditOptions) -> Audits:
     try:
         clusters = read_clusters(options.to_named(source), options.zones)
     except NothingToJudge as refusal:
-        findings = merge_findings(omission_findings(refusal.omissions))
+        findings = merge_findings(unjudged_findings(refusal.unjudged_items))
         overview = ("no cluster in a form that the audit reads",)
-        return Audits((Audit(findings, overview=overview, omissions=tuple(refusal.omissions), title=str(source)),))
+        return Audits(
+            (Audit(findings, overview=overview, unjudged_items=tuple(refusal.unjudged_items), title=str(source)),)
+        )
     audits = []
     for cluster in sorted(clusters, key=_screen_order):  # the first of equally bad ones is shown
         cluster_options = replace(options, system=cluster.choice.system, cluster=cluster.choice.cluster)

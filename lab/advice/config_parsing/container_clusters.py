@@ -17,7 +17,7 @@ from lab.advice.config_parsing.unknown_programs import (
     unread_container,
 )
 from lab.advice.config_parsing.unwrapping import BeyondLab, Form, SourceFiles, Unwrapped
-from lab.advice.findings.omission import Omission
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.formats.container_start import Start
 from lab.advice.formats.docker_run import SCRIPTS, runs_in
 from lab.advice.formats.kubernetes_files import workloads_in
@@ -154,9 +154,9 @@ def _repeats(workloads: Sequence[Workload]) -> bool:
 
 def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: Images) -> Iterator[Unwrapped]:
     """A server that cannot be read may belong to any of these clusters, so it stops them all. A container that is only
-    guessed to be one stops no readable broker, and becomes an omission that keeps their audit from passing."""
+    guessed to be one stops no readable broker, and becomes an unjudged item that keeps their audit from passing."""
     servers: list[Server] = []
-    unjudged: list[Omission] = []
+    unjudged: list[UnjudgedItem] = []
     places_by_mistake: dict[str, list[str]] = {}
     unread_guesses: list[tuple[Start, FormatError]] = []
     for workload in workloads:
@@ -190,9 +190,11 @@ def _clusters(workloads: Sequence[Workload], files: Sequence[TextFile], images: 
             images.complete(members)
             name = workloads[0].scope if form is not Form.MANIFEST and len(clusters) == 1 else _name(brokers)
             cluster = _cluster(form, name, sorted(members, key=lambda server: server.is_follower), images)
-            conditions = [f"The lab leaves out {omission.place}, since {omission.what}." for omission in unread]
-            omissions = [*cluster.omissions, *unjudged, *unread]
-            yield replace(cluster, omissions=omissions, conditions=[*cluster.conditions, *conditions])
+            conditions = [
+                f"The lab leaves out {unjudged_item.place}, since {unjudged_item.what}." for unjudged_item in unread
+            ]
+            unjudged_items = [*cluster.unjudged_items, *unjudged, *unread]
+            yield replace(cluster, unjudged_items=unjudged_items, conditions=[*cluster.conditions, *conditions])
 
 
 def _only_shares_files(server: Server, servers: Sequence[Server], images: Images) -> bool:
@@ -234,8 +236,9 @@ def _servers(starts: Sequence[Start], files: Sequence[TextFile], images: Images)
                 yield server
 
 
-def _unjudged(starts: Sequence[Start], servers: Sequence[Server], images: Images) -> Iterator[Omission]:
-    """Yield an omission for each container of a pod that has the server's image and is neither a server nor a tool."""
+def _unjudged(starts: Sequence[Start], servers: Sequence[Server], images: Images) -> Iterator[UnjudgedItem]:
+    """Yield an unjudged item for each container of a pod that has the server's image and is neither a server nor a
+    tool."""
     for start in starts:
         if all(start is not server.start for server in servers) and images.has_image(start) and unknown_call(start):
             count = start.workload.count()
@@ -269,7 +272,7 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
         assumed=[text for server in servers for text in server.assumed],
         conditions=[*dict.fromkeys([*conditions, *_doubts(brokers)])],
         left_out=[text for server in servers for text in server.left_out],
-        omissions=[omission for server in servers for omission in server.omissions],
+        unjudged_items=[unjudged_item for server in servers for unjudged_item in server.unjudged_items],
         containers={name: one for server in servers for name, one in server.started_by.items()},
         setup_mistakes=[*container_mistakes(servers)],
     )

@@ -8,8 +8,8 @@ from itertools import dropwhile
 from typing import Final
 
 from lab.advice.config_parsing.unknown_programs import calls_wrapper, is_equipped_as_server, unknown_call
-from lab.advice.findings.omission import Omission
 from lab.advice.findings.setup_mistakes import SetupMistake
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.formats.container_start import Start
 from lab.plan.settings.deployment import BROKER, Claim, Fact, Ready, Storage, Volumes
 from lab.plan.settings.formats import containers
@@ -60,7 +60,7 @@ class Server:
     common_secret: Placed | None = None  # must be the same on all of them
     store_name: str = ""  # servers with different ones can share the folder of their stores
     mistakes: list[SetupMistake] = field(default_factory=list)  # most count only if it has other nodes beside it
-    omissions: list[Omission] = field(default_factory=list)
+    unjudged_items: list[UnjudgedItem] = field(default_factory=list)
     ignored_role: Place | None = None  # of a variable that would make it a follower, and that its image ignores
     second_replica: Server | None = None
 

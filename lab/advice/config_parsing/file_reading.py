@@ -33,7 +33,7 @@ from lab.advice.config_parsing.plain_values import (
 )
 from lab.advice.config_parsing.setting_rules import SECURITY, Rules, matching, shown_key
 from lab.advice.config_parsing.unwrapping import BeyondLab, Surroundings
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.assignments import (
     Assignment,
     Layer,
@@ -156,15 +156,19 @@ class Reading:
         if self.builds:
             self.refuse(where, words)
 
-    def cannot_judge(self, omission: Omission) -> None:
+    def cannot_judge(self, unjudged_item: UnjudgedItem) -> None:
         """Note something that stops an assessment, and that an audit names while it judges the rest."""
-        self.inventory.omissions.append(omission)
-        self.cannot_build(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
+        self.inventory.unjudged_items.append(unjudged_item)
+        self.cannot_build(
+            str(unjudged_item.place), "; ".join(filter(None, (unjudged_item.what, unjudged_item.next_step)))
+        )
 
     def cannot_read_client(self, file: TextFile, problem: str) -> None:
         """Note a client's file with a mistake in its syntax."""
         digest = digest_of(file.text)
-        self.cannot_judge(Omission(Omitted.FILE, file.place(), problem, Weight.DECIDING, "correct it", digest=digest))
+        self.cannot_judge(
+            UnjudgedItem(UnjudgedKind.FILE, file.place(), problem, Relevance.DECIDING, "correct it", digest=digest)
+        )
 
     def rely_on(self, sentence: str) -> None:
         """Note an assumption on which a forecast of no loss depends, so that an audit prints it, too."""
@@ -310,7 +314,9 @@ class Reading:
                 place = entry.file.place(entry.line)
                 what = f"{entry.key}: {problem}"
                 digest = digest_of(name, entry.value)
-                self.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, _TO_CORRECT, digest=digest))
+                self.cannot_judge(
+                    UnjudgedItem(UnjudgedKind.FILE, place, what, Relevance.DECIDING, _TO_CORRECT, digest=digest)
+                )
                 unread.append(name)
         return without(client, unread), frozenset(unread)
 

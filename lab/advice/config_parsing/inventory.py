@@ -13,8 +13,8 @@ from lab.advice.config_parsing.libraries import Library
 from lab.advice.config_parsing.misread_lines import MisreadLine
 from lab.advice.findings.finding import ConsumerName
 from lab.advice.findings.finding import Location as Location
-from lab.advice.findings.omission import Omission
 from lab.advice.findings.setup_mistakes import MistakeKind, SetupMistake
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.plan.settings.assignments import Assignment
 from lab.plan.settings.formats.entries import Part
 from lab.plan.settings.formats.text_files import Place, TextFile
@@ -173,7 +173,7 @@ class Inventory:
     paths: dict[str, Path] = field(default_factory=dict)  # of the user's files, by their names in results
     unwrapped: dict[str, TextFile] = field(default_factory=dict)  # the files that were made of manifests and dumps
     holders: dict[str, tuple[Holder, ...]] = field(default_factory=dict)  # by the name of a setting, for patches
-    omissions: list[Omission] = field(default_factory=list)  # of the whole cluster
+    unjudged_items: list[UnjudgedItem] = field(default_factory=list)  # of the whole cluster
     unread_files: Mapping[str, str] = field(default_factory=dict)  # why, for each other file of the source
     refused_lines: list[RefusedLine] = field(default_factory=list)
     misread_lines: list[MisreadLine] = field(default_factory=list)

@@ -12,7 +12,7 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from lab.advice.findings.forecast import Failure
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats.json_files import objects_in
 from lab.advice.grouping import grouped
 from lab.plan.settings.declared import Declarations
@@ -28,14 +28,14 @@ type Members = Mapping[str, Members | None]
 
 
 class Effect(Enum):
-    """What an entry that is not judged may do. The values are its weight, and the cost and the next step of its finding
-    where those of the rule do not fit."""
+    """What an entry that is not judged may do. The values are its relevance, and the cost and the next step of its
+    finding where those of the rule do not fit."""
 
-    NONE = Weight.MINOR, "the line has no effect", "correct or remove it"
-    UNCOVERED = Weight.MINOR, "", ""  # the server acts on it, and neither a run nor a forecast does
-    UNFORECAST = Weight.MINOR, "only a run shows its effect", "measure it with `lab assess`"
-    DECIDING = Weight.DECIDING, "", ""
-    UNKNOWN = Weight.DECIDING, "it may be refused, or take effect", "correct or remove it"
+    NONE = Relevance.MINOR, "the line has no effect", "correct or remove it"
+    UNCOVERED = Relevance.MINOR, "", ""  # the server acts on it, and neither a run nor a forecast does
+    UNFORECAST = Relevance.MINOR, "only a run shows its effect", "measure it with `lab assess`"
+    DECIDING = Relevance.DECIDING, "", ""
+    UNKNOWN = Relevance.DECIDING, "it may be refused, or take effect", "correct or remove it"
 
 
 class Unjudged(NamedTuple):
@@ -104,29 +104,30 @@ def _letters(key: str) -> str:
     return re.sub(r"[\W_]", "", key.lower())
 
 
-def omissions_of(unjudged: Sequence[Unjudged]) -> Iterator[Omission]:
-    """Yield one omission for each entry that keeps the audit from passing, and one for all others with one reason."""
+def unjudged_items_of(unjudged: Sequence[Unjudged]) -> Iterator[UnjudgedItem]:
+    """Yield one unjudged item for each entry that keeps the audit from passing, and one for all others with one
+    reason."""
     for (effect, _), entries in grouped(dict.fromkeys(unjudged), lambda one: (one.effect, one.reason)).items():
         by_key = grouped(entries, lambda one: one.key).values()
-        parts = tuple(_omission(same) for same in by_key)
+        parts = tuple(_unjudged_item(same) for same in by_key)
         if effect in (Effect.DECIDING, Effect.UNKNOWN) or len(parts) == 1:
             yield from parts
         else:
-            yield _omission(entries, parts)
+            yield _unjudged_item(entries, parts)
 
 
-def _omission(entries: Sequence[Unjudged], parts: tuple[Omission, ...] = ()) -> Omission:
-    """Return the omission for entries with one reason. It points at the first."""
+def _unjudged_item(entries: Sequence[Unjudged], parts: tuple[UnjudgedItem, ...] = ()) -> UnjudgedItem:
+    """Return the unjudged item for entries with one reason. It points at the first."""
     first = entries[0]
-    weight, cost, step = first.effect.value
+    relevance, cost, step = first.effect.value
     keys = places_text((one.key for one in entries), KEYS_NAMED)
     subject = "no forecast covers" if first.effect is Effect.UNFORECAST else "the lab leaves out"
     failures = frozenset({Failure.CONSUMER_DOWN} if first.is_of_client else ())
-    return Omission(
-        Omitted.SETTING,
+    return UnjudgedItem(
+        UnjudgedKind.SETTING,
         first.place,
         f"{subject} {keys} ({first.reason})",
-        weight,
+        relevance,
         step,
         digest=digest_of(*sorted({f"{one.key} {one.digest}" for one in entries})),
         cost=cost,

@@ -7,7 +7,7 @@ from typing import Final
 from lab.advice.config_parsing.detection_patterns import DetectionPatterns
 from lab.advice.config_parsing.file_reading import Reading
 from lab.advice.config_parsing.spring_variables import with_variables
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats.spring import Document, active_documents, active_profiles, documents_in, filled_value, merged
 from lab.advice.grouping import grouped
 from lab.plan.settings.formats.entries import Entry, FormatError
@@ -59,7 +59,7 @@ def _application_properties(reading: Reading, files: Sequence[TextFile], signs: 
         digest = digest_of(*sorted(_digest(document, signs) for document in with_broker))
         place = with_broker[0].file.place()
         step = "name the deployed one there"
-        reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
+        reading.cannot_judge(UnjudgedItem(UnjudgedKind.FILE, place, what, Relevance.DECIDING, step, digest=digest))
     for document in (document for document in with_broker if document.condition):
         if document in active:
             reading.rely_on(f"Spring's profile {document.condition} is active.")
@@ -80,12 +80,12 @@ def _digest(document: Document, signs: DetectionPatterns) -> str:
     return digest_of(document.condition, *sorted(values))
 
 
-def _unreadable(files: Sequence[TextFile], error: FormatError) -> Omission:
+def _unreadable(files: Sequence[TextFile], error: FormatError) -> UnjudgedItem:
     name, _, line = error.where.rpartition(":")
     file = next((file for file in files if file.name in (name, error.where)), files[0])
     place = file.place(int(line) if line.isdecimal() else 0)
     digest = digest_of(*sorted(digest_of(file.text) for file in files))
-    return Omission(Omitted.FILE, place, str(error), Weight.DECIDING, "correct the file", digest=digest)
+    return UnjudgedItem(UnjudgedKind.FILE, place, str(error), Relevance.DECIDING, "correct the file", digest=digest)
 
 
 def _note_inactive(reading: Reading, document: Document, signs: DetectionPatterns) -> None:
@@ -94,15 +94,15 @@ def _note_inactive(reading: Reading, document: Document, signs: DetectionPattern
     reading.leave_out(f"the profile {document.condition}", document.file.name, why)
     properties = _broker_properties(document, signs)
     deciding = [entry for key, entry in properties.items() if re.search(rf"\.(?:{signs.client_keys})$", key)]
-    weight = Weight.DECIDING if deciding else Weight.MINOR
+    relevance = Relevance.DECIDING if deciding else Relevance.MINOR
     if _is_for_development(document.condition):
-        weight = Weight.DEVELOPMENT
+        relevance = Relevance.DEVELOPMENT
     first = next(iter(deciding or properties.values()))
     does = "sets a client option that affects safety" if deciding else f"configures {signs.title}"
     what = f"Spring's profile {document.condition} {does}, and is not active in the files"
     place = first.file.place(first.line)
-    reading.inventory.omissions.append(
-        Omission(Omitted.FILE, place, what, weight, _ACTIVATE, digest=_digest(document, signs))
+    reading.inventory.unjudged_items.append(
+        UnjudgedItem(UnjudgedKind.FILE, place, what, relevance, _ACTIVATE, digest=_digest(document, signs))
     )
 
 

@@ -5,7 +5,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats.container_start import EDITORS, Start
 from lab.plan.settings.formats.containers import Container
 from lab.plan.settings.formats.placed_texts import Placed
@@ -125,26 +125,28 @@ def _is_client(start: Start) -> bool:
     return bool(_SETUP.fullmatch(_name(words).partition(".")[0]) and _SETUP.search(start.workload.name))
 
 
-def unjudged_container(start: Start, *, may_be_server: bool) -> Omission:
-    """Return the omission for a container with an unknown program, which the lab has not taken for a node."""
+def unjudged_container(start: Start, *, may_be_server: bool) -> UnjudgedItem:
+    """Return the unjudged item for a container with an unknown program, which the lab has not taken for a node."""
     what = f"the container {start.container.name} has the server's image, and starts a program that the lab cannot read"
-    weight = Weight.DECIDING if may_be_server else Weight.MINOR
+    relevance = Relevance.DECIDING if may_be_server else Relevance.MINOR
     step = "if it runs a node, add its start script or a dump of the running cluster"
-    return Omission(Omitted.FILE, start.container.place, what, weight, step, digest=digest_of(start.container.command))
+    return UnjudgedItem(
+        UnjudgedKind.FILE, start.container.place, what, relevance, step, digest=digest_of(start.container.command)
+    )
 
 
-def unread_container(start: Start, reason: str) -> Omission:
-    """Return the omission for a container that may be a server, and that cannot be read for this ``reason``."""
+def unread_container(start: Start, reason: str) -> UnjudgedItem:
+    """Return the unjudged item for a container that may be a server, and that cannot be read for this ``reason``."""
     what = f"the container {start.container.name} may run a server, and cannot be read"
-    step = f"{reason}; if it runs no node, add --accept {Omitted.FILE}"
+    step = f"{reason}; if it runs no node, add --accept {UnjudgedKind.FILE}"
     digest = digest_of(start.container.command)
-    return Omission(Omitted.FILE, start.container.place, what, Weight.DECIDING, step, digest=digest)
+    return UnjudgedItem(UnjudgedKind.FILE, start.container.place, what, Relevance.DECIDING, step, digest=digest)
 
 
-def foreign_container(start: Start) -> Omission:
-    """Return the omission for a container of another image that only mounts the settings of a server."""
+def foreign_container(start: Start) -> UnjudgedItem:
+    """Return the unjudged item for a container of another image that only mounts the settings of a server."""
     what = f"the container {start.container.name} mounts the settings of a server, but has another image"
     step = "if it runs a node, name the server in its command"
-    return Omission(
-        Omitted.FILE, start.container.place, what, Weight.MINOR, step, digest=digest_of(start.container.image)
+    return UnjudgedItem(
+        UnjudgedKind.FILE, start.container.place, what, Relevance.MINOR, step, digest=digest_of(start.container.image)
     )

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from lab.advice.config_parsing.dump_commands import DumpCommand
-from lab.advice.findings.omission import Omission
 from lab.advice.findings.setup_mistakes import SetupMistake
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.plan.settings.deployment import Deployment
 from lab.plan.settings.formats.containers import Container
 from lab.plan.settings.formats.text_files import TextFile
@@ -80,7 +80,7 @@ class Unwrapped:
     mistakes: Sequence[str] = ()
     """Texts "FILE:LINE: what is wrong; the next command". They stop the reading if this cluster is the chosen one."""
     gaps: Sequence[Gap] = ()
-    omissions: Sequence[Omission] = ()
+    unjudged_items: Sequence[UnjudgedItem] = ()
     containers: Mapping[str, Container] = field(default_factory=dict)  # by the name of the server's file
     nodes: object = None  # as in `Inventory`, if they are known without a reader
     owner: str = ""  # of topics alone: the name of the cluster that their resources give

@@ -5,7 +5,7 @@
 * `user_files`: finds the clusters of a source; `users_cluster`: lets the reader of a system read one of them
 * `versions`: which release a cluster runs; `releases`: replaces that release if it is not available
 * `choice`: picks the cluster, or lists them all; `native_choice`: that of native files, beside other forms
-* `omissions`: what concerns a cluster and is not judged; `unread_files`: why each other file was not read
+* `unjudged`: what concerns a cluster and is not judged; `unread_files`: why each other file was not read
 * `applications`: the libraries and the source code of the clients
 * `clusters`: finds the clusters (`found`) among the files. `pieces` unwraps manifests and dumps, `native_files` and
   `server_groups` sort the other files, and `joining` puts the parts of one cluster together

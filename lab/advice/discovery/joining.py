@@ -133,6 +133,6 @@ def merge_unwrapped(first: Unwrapped, second: Unwrapped) -> Unwrapped:
         left_out=[*first.left_out, *second.left_out],
         mistakes=[*first.mistakes, *second.mistakes],
         setup_mistakes=[*first.setup_mistakes, *second.setup_mistakes],
-        omissions=[*first.omissions, *second.omissions],
+        unjudged_items=[*first.unjudged_items, *second.unjudged_items],
         containers={**second.containers, **first.containers},
     )

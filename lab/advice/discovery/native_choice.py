@@ -12,7 +12,7 @@ from lab.advice.discovery.clusters import survey_source
 from lab.advice.discovery.found import FoundCluster, Survey
 from lab.advice.discovery.layout import is_development
 from lab.advice.discovery.listing import Listing, is_compose
-from lab.advice.discovery.omissions.forms import form_clause, form_next_step
+from lab.advice.discovery.unjudged.forms import form_clause, form_next_step
 from lab.advice.discovery.unread import UnreadForm, is_manifest
 from lab.advice.formats import spring
 from lab.plan.settings.formats.text_files import TextFile, places_text

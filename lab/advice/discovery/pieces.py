@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from lab.advice.advisors import advisor_named, readers
-from lab.advice.config_parsing.ledger import omissions_of
+from lab.advice.config_parsing.ledger import unjudged_items_of
 from lab.advice.config_parsing.unwrapping import Form, SourceFiles, Unwrapped
 from lab.advice.discovery.found import FoundCluster
 from lab.advice.discovery.layout import cluster_folder_key, is_development
@@ -113,7 +113,7 @@ def _unwrap(files: Sequence[TextFile], environment: str) -> list[FoundCluster]:
     found = []
     for system, piece in pieces:
         own = [key for name in piece.sources for key in unjudged.get(name, ())]
-        named = replace(piece, omissions=[*piece.omissions, *omissions_of(own)])
+        named = replace(piece, unjudged_items=[*piece.unjudged_items, *unjudged_items_of(own)])
         found.append(
             FoundCluster(system=system, environment=environment, unwrapped=named, names=_main_file_first(piece))
         )

@@ -19,8 +19,8 @@ from lab.advice.discovery.applied_options import (
 from lab.advice.discovery.choice import Choice, NoSingleCluster, cluster_title
 from lab.advice.discovery.found import FoundCluster, Survey
 from lab.advice.discovery.listing import Listing, is_stream
-from lab.advice.discovery.omissions import SourceOmissions
 from lab.advice.discovery.releases import choose_available_release, warn_of_assumed_version
+from lab.advice.discovery.unjudged import UnjudgedFiles
 from lab.advice.discovery.user_files import (
     find_compose_file,
     find_users_cluster,
@@ -144,8 +144,10 @@ def read_unwrapped_cluster(system: str, unwrapped: Unwrapped, named: Named, zone
     _check_replicas(named.replicas)
     listing = Listing(named.source or Path(system))
     found_cluster = FoundCluster(system=system, unwrapped=unwrapped, names=[*unwrapped.sources])
-    omissions = SourceOmissions(listing, Survey(clusters=[found_cluster], unread=(), environments={}), system)
-    cluster = UsersCluster(listing=listing, found=found_cluster, builds=False, wrong_spaces={}, omissions=omissions)
+    unjudged_items = UnjudgedFiles(listing, Survey(clusters=[found_cluster], unread=(), environments={}), system)
+    cluster = UsersCluster(
+        listing=listing, found=found_cluster, builds=False, wrong_spaces={}, unjudged_items=unjudged_items
+    )
     return _try_reading(cluster, named, zones)
 
 

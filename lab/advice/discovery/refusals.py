@@ -12,9 +12,9 @@ from lab.advice.discovery.choice import NoSingleCluster, dump_lines
 from lab.advice.discovery.found import FoundCluster, Survey
 from lab.advice.discovery.layout import is_development
 from lab.advice.discovery.listing import Listing, is_compose, is_stream
-from lab.advice.discovery.omissions.unknown_brokers import UnknownBroker
+from lab.advice.discovery.unjudged.unknown_brokers import UnknownBroker
 from lab.advice.discovery.unread import is_manifest, named_systems, shell_argument
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.mistakes import Mistake, Source, refusal
 
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
@@ -33,9 +33,9 @@ def refuse_unknown_brokers(brokers: Sequence[UnknownBroker]) -> None:
     """Raise NoSingleCluster with a message that lists these ``brokers``, which the lab does not know. Do nothing if
     there are none."""
     if brokers:
-        omissions = [broker.omission(Weight.DECIDING) for broker in brokers[:UNREAD_MAX]]
-        lines = [f"{omission.place}: {omission.what}" for omission in omissions]
-        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {omissions[0].next_step}."])))
+        unjudged_items = [broker.unjudged_item(Relevance.DECIDING) for broker in brokers[:UNREAD_MAX]]
+        lines = [f"{unjudged_item.place}: {unjudged_item.what}" for unjudged_item in unjudged_items]
+        raise NoSingleCluster("\n  ".join(map(printable, [*lines, f"To test it, {unjudged_items[0].next_step}."])))
 
 
 def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[FoundCluster]) -> None:
@@ -51,36 +51,36 @@ def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[FoundCl
         raise refusal(lacking, Source("", what="files"))
 
 
-def unrendered_omissions(listing: Listing) -> Iterator[Omission]:
-    """Yield an omission for each chart or kustomization, or else for each file of values. These may deploy a broker
-    without naming it."""
+def unrendered_items(listing: Listing) -> Iterator[UnjudgedItem]:
+    """Yield an unjudged item for each chart or kustomization, or else for each file of values. These may deploy a
+    broker without naming it."""
     found = [
         (file, pattern) for file in listing.files for pattern in _RENDERED if fnmatch.fnmatch(file.path.name, pattern)
     ]
     for file, pattern in [(file, pattern) for file, pattern in found if pattern != _VALUES] or found:
         form, command = _RENDERED[pattern]
         what = f"this folder names no broker, but {form} may deploy one"
-        yield Omission(
-            Omitted.FILE,
+        yield UnjudgedItem(
+            UnjudgedKind.FILE,
             file.place(),
             what,
-            Weight.DECIDING,
+            Relevance.DECIDING,
             "render it",
             f"{command} | lab audit -",
             digest_of(file.text),
         )
 
 
-def unknown_image_omissions(listing: Listing) -> Iterator[Omission]:
-    """Yield an omission for each compose file or manifest with containers, in a source that shows no known broker. A
-    company's own image may run one."""
+def unjudged_unknown_images(listing: Listing) -> Iterator[UnjudgedItem]:
+    """Yield an unjudged item for each compose file or manifest with containers, in a source that shows no known broker.
+    A company's own image may run one."""
     for file in listing.files:
         if (is_compose(file) or is_manifest(file)) and (image := _IMAGE.search(file.text)):
-            yield Omission(
-                Omitted.FILE,
+            yield UnjudgedItem(
+                UnjudgedKind.FILE,
                 file.place(file.text.count("\n", 0, image.start()) + 1),
                 "no image or command here is that of a broker that the lab knows",
-                Weight.DECIDING,
+                Relevance.DECIDING,
                 "audit a dump of the running cluster (docs/audit.md); `lab assess` starts a compose file's containers",
                 digest=digest_of(file.text),
             )

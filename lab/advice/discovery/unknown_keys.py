@@ -9,7 +9,7 @@ from typing import Final
 from lab.advice.config_parsing.ledger import Effect, Unjudged
 from lab.advice.config_parsing.setting_rules import shown_key
 from lab.advice.config_parsing.unwrapping import SourceFiles
-from lab.advice.findings.omission import digest_of
+from lab.advice.findings.unjudged_item import digest_of
 from lab.advice.formats.deployment_keys import entry_at, unknown_to_compose, unknown_to_kubernetes
 from lab.plan.settings.formats.compose_projects import Projects
 from lab.plan.settings.formats.entries import Entry

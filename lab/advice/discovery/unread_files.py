@@ -7,7 +7,7 @@ from lab.advice.config_parsing.candidate_files import may_be_configuration
 from lab.advice.discovery.applications.source_files import LANGUAGES, OTHER_LANGUAGES
 from lab.advice.discovery.found import Survey
 from lab.advice.discovery.listing import Listing
-from lab.advice.findings.omission import Omission
+from lab.advice.findings.unjudged_item import UnjudgedItem
 
 
 class Why(StrEnum):
@@ -23,12 +23,16 @@ class Why(StrEnum):
 
 
 def unread_files(
-    listing: Listing, survey: Survey, read: Collection[str], skipped: Mapping[str, str], omissions: Collection[Omission]
+    listing: Listing,
+    survey: Survey,
+    read: Collection[str],
+    skipped: Mapping[str, str],
+    unjudged_items: Collection[UnjudgedItem],
 ) -> dict[str, str]:
     """Return the reason for each file of a source that is not among the ``read`` ones, by its name. ``skipped`` has the
     reader's own reasons. Files in the cluster's folders come first, since those are the ones that a user may miss."""
     loaded = {file.name: file for file in listing.files}
-    named = {omission.place.name for omission in omissions}
+    named = {unjudged_item.place.name for unjudged_item in unjudged_items}
     of_clusters = {
         name for cluster in survey.clusters if set(read).isdisjoint(cluster.names) for name in cluster.all_names
     }

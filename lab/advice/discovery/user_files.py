@@ -14,18 +14,18 @@ from lab.advice.discovery.clusters import survey_source
 from lab.advice.discovery.found import Survey
 from lab.advice.discovery.listing import Listing, is_compose, load_listing
 from lab.advice.discovery.native_choice import choose_native_cluster
-from lab.advice.discovery.omissions import SourceOmissions
-from lab.advice.discovery.omissions.forms import form_omission
 from lab.advice.discovery.refusals import (
     lines_about_unrecognized,
     refuse_unknown_brokers,
     refuse_unloaded,
-    unknown_image_omissions,
-    unrendered_omissions,
+    unjudged_unknown_images,
+    unrendered_items,
 )
+from lab.advice.discovery.unjudged import UnjudgedFiles
+from lab.advice.discovery.unjudged.forms import unjudged_form
 from lab.advice.discovery.unread import shell_argument
 from lab.advice.discovery.users_cluster import COMPOSE_NAMES, UsersCluster, WrongSpace
-from lab.advice.findings.omission import Omission, Weight
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem
 from lab.errors import PlanError
 from lab.plan.planfile import stands_for_default_plan
 from lab.plan.settings.formats.entries import FormatError
@@ -37,10 +37,10 @@ NO_BREAK: Final = "\N{NO-BREAK SPACE}"
 class NothingToJudge(NoSingleCluster):
     """A source describes its servers only in forms that the lab does not read, such as a Helm chart."""
 
-    def __init__(self, refusal: NoSingleCluster, omissions: Sequence[Omission]) -> None:
-        """Keep the message of the ``refusal``, and an omission for each of these forms."""
+    def __init__(self, refusal: NoSingleCluster, unjudged_items: Sequence[UnjudgedItem]) -> None:
+        """Keep the message of the ``refusal``, and an unjudged item for each of these forms."""
         super().__init__(str(refusal), unread=refusal.unread)
-        self.omissions = omissions
+        self.unjudged_items = unjudged_items
 
 
 def find_users_cluster(
@@ -67,9 +67,9 @@ def find_users_cluster(
         if not is_assessed or (found_cluster := choose_native_cluster(listing, survey, wanted, program)) is None:
             raise
     refuse_unloaded(listing, survey, [found_cluster] if found_cluster else [])
-    omissions = SourceOmissions(listing, survey, wanted.system)
+    unjudged_items = UnjudgedFiles(listing, survey, wanted.system)
     if found_cluster is None and not (builds and any(map(is_compose, listing.files))):  # its containers may still run
-        refuse_unknown_brokers(omissions.unknown_brokers)
+        refuse_unknown_brokers(unjudged_items.unknown_brokers)
     applications = Applications(listing, parses=not builds and edited is None)
     if found_cluster is None:
         return None
@@ -78,7 +78,7 @@ def find_users_cluster(
         found=found_cluster,
         builds=builds,
         wrong_spaces=wrong_spaces,
-        omissions=omissions,
+        unjudged_items=unjudged_items,
         applications=applications,
     )
 
@@ -95,20 +95,22 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
             raise
         files = {file.name: file for file in listing.files}
         parts = ((form, [files[name] for name in dict.fromkeys((*form.names, *form.parts))]) for form in refusal.unread)
-        raise NothingToJudge(refusal, [form_omission(*part, source, Weight.DECIDING) for part in parts]) from None
+        raise NothingToJudge(refusal, [unjudged_form(*part, source, Relevance.DECIDING) for part in parts]) from None
     refuse_unloaded(listing, survey, [*described])
-    omissions = SourceOmissions(listing, survey, wanted.system)
+    unjudged_items = UnjudgedFiles(listing, survey, wanted.system)
     try:
-        refuse_unknown_brokers([] if described else omissions.unknown_brokers)
+        refuse_unknown_brokers([] if described else unjudged_items.unknown_brokers)
     except NoSingleCluster as refusal:
-        raise NothingToJudge(refusal, [one.omission(Weight.DECIDING) for one in omissions.unknown_brokers]) from None
+        raise NothingToJudge(
+            refusal, [one.unjudged_item(Relevance.DECIDING) for one in unjudged_items.unknown_brokers]
+        ) from None
     has_nothing = not (described or client_only or any(map(is_compose, listing.files)))
-    unread = [*unrendered_omissions(listing)] if has_nothing else []
-    if not (described or client_only) and (unread := unread or [*unknown_image_omissions(listing)]):
+    unread = [*unrendered_items(listing)] if has_nothing else []
+    if not (described or client_only) and (unread := unread or [*unjudged_unknown_images(listing)]):
         lines = lines_about_unrecognized(source, wanted.system, "lab audit")
         raise NothingToJudge(NoSingleCluster("\n  ".join(map(printable, lines))), unread)
     wider_survey = replace(survey, clusters=[*survey.clusters, *client_only])
-    client_only_omissions = SourceOmissions(listing, wider_survey, wanted.system)
+    unjudged_client_onlys = UnjudgedFiles(listing, wider_survey, wanted.system)
     clusters = []
     for found_cluster, choice in (described | client_only).items():
         cluster = UsersCluster(
@@ -116,7 +118,7 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
             found=found_cluster,
             builds=False,
             wrong_spaces=wrong_spaces,
-            omissions=omissions if found_cluster in described else client_only_omissions,
+            unjudged_items=unjudged_items if found_cluster in described else unjudged_client_onlys,
             applications=applications,
             may_have_only_clients=True,
         )

@@ -24,18 +24,18 @@ from lab.advice.discovery.found import FoundCluster
 from lab.advice.discovery.listing import Listing, is_stream, mounting_files
 from lab.advice.discovery.misread_lines import misread_texts, patch_advice
 from lab.advice.discovery.mistakes import apply_mistakes
-from lab.advice.discovery.omissions import SourceOmissions
-from lab.advice.discovery.omissions.scripted import refused_topic_omissions
 from lab.advice.discovery.open_entries import name_open_entries
 from lab.advice.discovery.refusals import UNREAD_MAX
 from lab.advice.discovery.replica_states import apply_replica_states
 from lab.advice.discovery.storage import apply_storage
 from lab.advice.discovery.surroundings import find_surroundings
+from lab.advice.discovery.unjudged import UnjudgedFiles
+from lab.advice.discovery.unjudged.scripted import unjudged_refused_topics
 from lab.advice.discovery.unread import plain_text, shell_argument
 from lab.advice.discovery.unread_files import unread_files
 from lab.advice.discovery.unread_forms import SCRIPT
 from lab.advice.discovery.versions import default_release, version_in_names
-from lab.advice.findings.omission import Omission
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.formats import spring
 from lab.errors import PlanError
 from lab.plan.mistakes import Mistake, Source, refusal, without_tokens
@@ -82,7 +82,7 @@ class UsersCluster:
     found: FoundCluster
     builds: bool
     wrong_spaces: dict[str, list[WrongSpace]]  # by file
-    omissions: SourceOmissions
+    unjudged_items: UnjudgedFiles
     applications: Applications | None = None  # of its source
     inventory: Inventory | None = None  # of the last reading, even if its checks have failed
     guesses: Mapping[Guess, str] = field(default_factory=dict)  # as in `Named`
@@ -95,7 +95,7 @@ class UsersCluster:
         self._raise_mistakes([f"{gap.where}: {gap}" for gap in self.found.unwrapped.gaps if gap.stops])
         reading = self._read(options, topic)
         # An audit of all topics still judges the servers if the topics that scripts create are invalid.
-        if not (topic or self.builds) and (refusals := refused_topic_omissions(self.found.scripted, reading.inventory)):
+        if not (topic or self.builds) and (refusals := unjudged_refused_topics(self.found.scripted, reading.inventory)):
             return self._read_without_scripted_topics(options, topic, refusals)
         nodes = reading.tables["cluster"]["replicas"]
         if options.replicas is None and nodes > (UNSCALED_MAX if self.builds else NODES_MAX):
@@ -104,12 +104,12 @@ class UsersCluster:
         return self._to_configuration(reading, real_nodes=nodes)
 
     def _read_without_scripted_topics(
-        self, options: RunOptions, topic: str | None, refusals: Sequence[Omission]
+        self, options: RunOptions, topic: str | None, refusals: Sequence[UnjudgedItem]
     ) -> Configuration:
         """Return the cluster's configuration without the topics that scripts create, so that its servers can still be
         judged when those topics have invalid settings. ``refusals`` are the "not judged" records for the topics, which
         are added to the result."""
-        unwrapped = replace(self.found.unwrapped, omissions=[*self.found.unwrapped.omissions, *refusals])
+        unwrapped = replace(self.found.unwrapped, unjudged_items=[*self.found.unwrapped.unjudged_items, *refusals])
         servers_alone = replace(self, found=replace(self.found, unwrapped=unwrapped, scripted=()))
         try:
             return servers_alone.configuration(options, topic)
@@ -122,7 +122,7 @@ class UsersCluster:
         names_read = self._names_read(reading)
         inventory = reading.inventory
         unread = unread_files(
-            self.listing, self.omissions.survey, names_read, reading.skipped_files, inventory.omissions
+            self.listing, self.unjudged_items.survey, names_read, reading.skipped_files, inventory.unjudged_items
         )
         inventory.unread_files = unread
         not_opened = {name: why for name, why in unread.items() if name not in names_read}
@@ -160,7 +160,7 @@ class UsersCluster:
         self._read_with_applications(reading)
         if not (options.version or reading.deployment.version):
             reading.guess(Guess.VERSION, reading.version)
-        self._add_source_omissions(reading)
+        self._add_unjudged_files(reading)
         if stand_ins:
             note_stand_in(reading, self.found, Place(self.listing.title, self.listing.source))
         self.inventory = reading.inventory
@@ -223,12 +223,12 @@ class UsersCluster:
         compose files and dumps have told, the files that may refer to the cluster, and the compose files that mount it
         from outside."""
         unwrapped = self.found.unwrapped
-        reading.inventory.omissions += unwrapped.omissions
+        reading.inventory.unjudged_items += unwrapped.unjudged_items
         reading.inventory.unbuilt.mistakes += unwrapped.setup_mistakes
         reading.inventory.nodes = unwrapped.nodes
         reading.containers = unwrapped.containers
         reading.is_dump = unwrapped.form is Form.DUMP
-        reading.surroundings = cache(partial(find_surroundings, self.found, self.listing, self.omissions.survey))
+        reading.surroundings = cache(partial(find_surroundings, self.found, self.listing, self.unjudged_items.survey))
         reading.assumed += unwrapped.assumed
         reading.conditions += unwrapped.conditions
         reading.conditions += [
@@ -247,12 +247,12 @@ class UsersCluster:
         if version := reading.deployment.version:
             reading.take_version(version, readers()[system].signs.releases)
 
-    def _add_source_omissions(self, reading: Reading) -> None:
+    def _add_unjudged_files(self, reading: Reading) -> None:
         """Add to ``reading`` a "not judged" record for each unread script, chart or other file that concerns the
         cluster. Records for lines that were read after all are skipped."""
-        for omission in self.omissions.cluster_omissions(self.found, self._names_read(reading)):
-            if (omission.place.name, omission.place.line) not in reading.inventory.read_lines:
-                reading.inventory.omissions.append(omission)
+        for unjudged_item in self.unjudged_items.unjudged_of_cluster(self.found, self._names_read(reading)):
+            if (unjudged_item.place.name, unjudged_item.place.line) not in reading.inventory.read_lines:
+                reading.inventory.unjudged_items.append(unjudged_item)
 
     def _refuse_wrong_spaces(self, reading: Reading) -> None:
         """Add a mistake for each file that was read and has a no-break space beside a key, which its server would not
@@ -292,15 +292,17 @@ class UsersCluster:
         """Let the system's reader read the files, and add what the applications' libraries and code show."""
         system_uses = SystemUses()
         if self.applications is not None:
-            system_uses = self.applications.cluster_uses(self.found, self.omissions.survey.clusters)
+            system_uses = self.applications.cluster_uses(self.found, self.unjudged_items.survey.clusters)
         reading.inventory.libraries = system_uses.uses
         readers()[self.found.system].read(reading)
         add_library_clients(reading)
         if not self.builds:
-            reading.inventory.omissions += (
-                omission for omissions in system_uses.omissions.values() for omission in omissions
+            reading.inventory.unjudged_items += (
+                unjudged_item
+                for unjudged_items in system_uses.unjudged_items.values()
+                for unjudged_item in unjudged_items
             )
-            if any(system_uses.omissions.values()) or system_uses.uses:
+            if any(system_uses.unjudged_items.values()) or system_uses.uses:
                 reading.conditions.append("Only `lab try` can judge the application.")
 
     def _open_gaps(self, reading: Reading) -> list[Gap]:

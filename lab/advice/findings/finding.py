@@ -80,7 +80,7 @@ class Counted(Enum):
     IF_NEW_WITH_REPLICAS = auto()  # as an error, and only if the baseline had several replicas
     IF_VERSION_CHANGED = auto()
     BY_MEASURE = auto()  # the measures of a forecast cover it; without a forecast, if it is new
-    AS_OMISSION = auto()
+    AS_UNJUDGED = auto()
     NEVER = auto()
 
 

@@ -70,7 +70,7 @@ def disagreement(path, loaded, names):
     if any(finding.is_undecided for finding in audit.findings):
         return ""
     # The server refuses an unknown member of JSON, which the command `nats` drops before. The audit must name it.
-    if loaded is None and path.suffix == ".json" and any("zebra" in one.what.lower() for one in audit.omissions):
+    if loaded is None and path.suffix == ".json" and any("zebra" in one.what.lower() for one in audit.unjudged_items):
         return ""
     is_refused = any(finding.rule == "refused-at-start" for finding in audit.findings)
     if is_refused or loaded is None:

@@ -140,8 +140,8 @@ def _risk_texts(table: ProgramTable) -> Iterator[str]:
     if not (table.loses or table.stuck or undecided):
         yield f"Your programs lost nothing in {many(len(table.pairs), 'event')}."
     if wait := table.longest_wait:
-        omission = f", {WITHOUT_FAULTS}" if wait.omits_fault else ""
-        yield f"Your programs waited for up to {cell(wait.seconds, ' s')} {when_clause(wait.row)}{omission}."
+        unjudged_item = f", {WITHOUT_FAULTS}" if wait.omits_fault else ""
+        yield f"Your programs waited for up to {cell(wait.seconds, ' s')} {when_clause(wait.row)}{unjudged_item}."
     if table.common.weak_acknowledgements and not losing:
         yield "Your programs acknowledge too early, so another failure may lose messages."
     if table.common.left_out:

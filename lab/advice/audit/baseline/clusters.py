@@ -8,14 +8,14 @@ from itertools import takewhile
 from typing import Final
 
 from lab.advice.audit.baseline.guesses import align_guesses, newly_guessed_findings
-from lab.advice.audit.baseline.regressions import changed_omission_findings, new_findings
+from lab.advice.audit.baseline.regressions import changed_unjudged_findings, new_findings
 from lab.advice.audit.baseline.restarts import unsafe_restart_findings
 from lab.advice.audit.baseline.rules import not_compared_finding
 from lab.advice.audit.baseline.topics import topic_differences
 from lab.advice.audit.result import Audit, merge_findings
 from lab.advice.discovery.listing import YAML
 from lab.advice.findings.finding import Counted, Finding
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.errors import PlanError
 from lab.plan.settings.deployment import Deployment
 from lab.plan.settings.formats.text_files import Place, text_file
@@ -32,7 +32,7 @@ def cluster_differences(
     ``zones`` and ``topic`` are the values of --zones and --topic with which both were audited.
     """
     findings = [
-        *changed_omission_findings(compared_omissions(new), compared_omissions(old)),
+        *changed_unjudged_findings(compared_unjudged_items(new), compared_unjudged_items(old)),
         *newly_guessed_findings(new, old),
         *_renamed_cluster_findings(new, old),
     ]
@@ -81,33 +81,33 @@ def _renamed_cluster_findings(new: Audit, old: Audit) -> Iterator[Finding]:
         )
 
 
-def compared_omissions(audit: Audit) -> list[Omission]:
+def compared_unjudged_items(audit: Audit) -> list[UnjudgedItem]:
     """Return the parts of a cluster that the audit could not judge, each with a checksum. A comparison with an earlier
     version can only tell from the checksums whether these parts have changed.
 
     A part without a checksum of its own gets that of all files of the cluster. Parts of single topics are left out,
     since they are compared with their topics.
     """
-    omissions = audit.cluster_omissions if _has_measures(audit) else audit.omissions
+    unjudged_items = audit.unjudged_of_cluster if _has_measures(audit) else audit.unjudged_items
     compared = [
-        *(one for one in omissions if _is_compared(one) and not one.doubts_guess),
-        *_start_script_omissions(audit),
+        *(one for one in unjudged_items if _is_compared(one) and not one.doubts_guess),
+        *_unjudged_start_scripts(audit),
     ]
-    if all(omission.digest for omission in compared):
+    if all(unjudged_item.digest for unjudged_item in compared):
         return compared
     files_digest = digest_of(*sorted(map(digest_of, read_cluster_files(audit))))
-    return [replace(omission, digest=omission.digest or files_digest) for omission in compared]
+    return [replace(unjudged_item, digest=unjudged_item.digest or files_digest) for unjudged_item in compared]
 
 
-def _is_compared(omission: Omission) -> bool:
+def _is_compared(unjudged_item: UnjudgedItem) -> bool:
     """Return whether a change to this unjudged part may change the cluster's guarantees, so that it must be reported.
 
     That is not so for files meant for development, for an unknown broker that does not affect the result, or for source
     code, which is compared line by line instead.
     """
-    if omission.kind is Omitted.BROKER:
-        return omission.weight is Weight.DECIDING
-    return omission.kind is not Omitted.SOURCE and omission.weight is not Weight.DEVELOPMENT
+    if unjudged_item.kind is UnjudgedKind.BROKER:
+        return unjudged_item.relevance is Relevance.DECIDING
+    return unjudged_item.kind is not UnjudgedKind.SOURCE and unjudged_item.relevance is not Relevance.DEVELOPMENT
 
 
 def read_cluster_files(audit: Audit) -> Iterator[str]:
@@ -117,13 +117,13 @@ def read_cluster_files(audit: Audit) -> Iterator[str]:
             yield path.read_bytes().decode(errors="replace") if path.is_file() else ""
 
 
-def _start_script_omissions(audit: Audit) -> Iterator[Omission]:
+def _unjudged_start_scripts(audit: Audit) -> Iterator[UnjudgedItem]:
     """Yield a record with a checksum for each start script that may change the servers' settings. The audit lists such
     a script only as an assumption, so a comparison of two versions would otherwise miss an edit to it."""
     nodes = audit.configuration.deployment.nodes if audit.configuration else ()
     for place in dict.fromkeys(place for workload in nodes for place in workload.start_scripts):
         what = "a start script may change the settings of the servers"
-        yield Omission(Omitted.FILE, place, what, Weight.MINOR, digest=_script_digest(place))
+        yield UnjudgedItem(UnjudgedKind.FILE, place, what, Relevance.MINOR, digest=_script_digest(place))
 
 
 def _script_digest(place: Place) -> str:

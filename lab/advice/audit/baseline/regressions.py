@@ -9,14 +9,14 @@ from typing import Final
 
 from lab.advice.advisors import advisor_of
 from lab.advice.audit.baseline.node_values import changed_values
-from lab.advice.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_omission_finding, not_compared_finding
+from lab.advice.audit.baseline.rules import IN_BASELINE, PROMISES_LESS, changed_unjudged_finding, not_compared_finding
 from lab.advice.audit.measures import SENDS_SURVIVE
 from lab.advice.audit.result import Audit, JudgedTopic
 from lab.advice.config_parsing.inventory import Location
 from lab.advice.events.user_topic import Subject
 from lab.advice.findings.finding import Counted, Finding, Severity
-from lab.advice.findings.omission import Omission
 from lab.advice.findings.rule import Match
+from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.grouping import grouped
 from lab.errors import PlanError
 from lab.plan.settings.assignments import Assignment
@@ -45,7 +45,7 @@ def topic_regressions(new: Audit, old: Audit, now: JudgedTopic, before: JudgedTo
     yield from _lost_durability_findings(now, before)
     if new.system == old.system:
         yield from _uncompared_setting_findings(new, now, before)
-    yield from changed_omission_findings(now.omissions, before.omissions)
+    yield from changed_unjudged_findings(now.unjudged_items, before.unjudged_items)
 
 
 def _weakened_measure_findings(
@@ -145,20 +145,24 @@ def _has_spread(finding: Finding, present: Sequence[Finding], former: Sequence[F
     return bool(newly_affected) and finding.is_error and len(affected_now) > len(affected_before)
 
 
-def changed_omission_findings(now: Sequence[Omission], before: Sequence[Omission]) -> Iterator[Finding]:
+def changed_unjudged_findings(now: Sequence[UnjudgedItem], before: Sequence[UnjudgedItem]) -> Iterator[Finding]:
     """Yield a finding for each unjudged part, such as an unread script, that was added, changed or removed between
     ``before`` and ``now``. Checksums show that. A changed part is reported once, and not also as removed."""
-    now, before = ([part for omission in side for part in omission.parts or (omission,)] for side in (now, before))
-    digests_now, digests_before = ({(omission.kind, omission.digest) for omission in side} for side in (now, before))
-    added = [omission for omission in now if (omission.kind, omission.digest) not in digests_before]
-    yield from map(changed_omission_finding, added)
-    changed_files = {(omission.kind, omission.place.name) for omission in added}
-    for omission in before:
-        if (omission.kind, omission.digest) not in digests_now and (
-            omission.kind,
-            omission.place.name,
+    now, before = (
+        [part for unjudged_item in side for part in unjudged_item.parts or (unjudged_item,)] for side in (now, before)
+    )
+    digests_now, digests_before = (
+        {(unjudged_item.kind, unjudged_item.digest) for unjudged_item in side} for side in (now, before)
+    )
+    added = [unjudged_item for unjudged_item in now if (unjudged_item.kind, unjudged_item.digest) not in digests_before]
+    yield from map(changed_unjudged_finding, added)
+    changed_files = {(unjudged_item.kind, unjudged_item.place.name) for unjudged_item in added}
+    for unjudged_item in before:
+        if (unjudged_item.kind, unjudged_item.digest) not in digests_now and (
+            unjudged_item.kind,
+            unjudged_item.place.name,
         ) not in changed_files:
-            yield changed_omission_finding(omission, is_gone=True)
+            yield changed_unjudged_finding(unjudged_item, is_gone=True)
 
 
 def _is_serious(finding: Finding) -> bool:

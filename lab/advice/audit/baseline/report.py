@@ -15,7 +15,7 @@ from lab.advice.audit.screen.entry_text import Style
 from lab.advice.audit.screen.source_lines import SourceLines
 from lab.advice.audit.screen.summary import hidden_sentences
 from lab.advice.audit.screen.wrapping import wrap_text
-from lab.advice.findings.omission import Omitted
+from lab.advice.findings.unjudged_item import UnjudgedKind
 
 _VERDICTS: Final = {
     Answer.NO_LESS: "What was compared promises no less than {} (forecast, not measured).",
@@ -56,4 +56,4 @@ def _closing_sentences(comparison: BaselineComparison, audits: Audits) -> Iterat
 def _has_application(audit: Audit) -> bool:
     """Return whether the audit has found client code, through a known library or as code that it could not judge."""
     has_library = audit.configuration is not None and bool(audit.configuration.inventory.libraries)
-    return has_library or any(omission.kind is Omitted.SOURCE for omission in audit.omissions)
+    return has_library or any(unjudged_item.kind is UnjudgedKind.SOURCE for unjudged_item in audit.unjudged_items)

@@ -3,10 +3,10 @@
 from dataclasses import replace
 from typing import Final
 
-from lab.advice.audit.omission_rules import omission_findings
+from lab.advice.audit.unjudged_rules import unjudged_findings
 from lab.advice.findings.finding import Counted, Finding, Severity
-from lab.advice.findings.omission import Omission, Weight
 from lab.advice.findings.rule import Match, Rule
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem
 
 IN_BASELINE: Final = "{} in the baseline"
 
@@ -66,10 +66,10 @@ def not_compared_finding(problem: str, place: str, *, change: str = "", topics: 
     return NOT_COMPARED.finding(Match(problem, place, change=change, topics=topics, is_undecided=True))
 
 
-def changed_omission_finding(omission: Omission, *, is_gone: bool = False) -> Finding:
+def changed_unjudged_finding(unjudged_item: UnjudgedItem, *, is_gone: bool = False) -> Finding:
     """Return the finding that a part which the audit could not judge is new or changed, or with ``is_gone`` removed.
     --accept excuses the finding by its usual id, and also by `not-compared`."""
-    (finding,) = omission_findings([replace(omission, weight=Weight.DECIDING)])
+    (finding,) = unjudged_findings([replace(unjudged_item, relevance=Relevance.DECIDING)])
     finding = replace(finding, replaces=NOT_COMPARED.id)
     if not is_gone:
         return replace(finding, cost=f"this is new or has changed, and {finding.cost}")

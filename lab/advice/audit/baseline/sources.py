@@ -6,20 +6,20 @@ from dataclasses import replace
 from pathlib import Path
 
 from lab.advice.audit.accepting import mark_accepted
-from lab.advice.audit.baseline.clusters import cluster_differences, compared_omissions, read_cluster_files
+from lab.advice.audit.baseline.clusters import cluster_differences, compared_unjudged_items, read_cluster_files
 from lab.advice.audit.baseline.code import code_differences
 from lab.advice.audit.baseline.moves import former_source
 from lab.advice.audit.baseline.pairing import Traits, pair_with_baseline, word_set
 from lab.advice.audit.baseline.result import BaselineComparison
 from lab.advice.audit.baseline.revisions import Revision
-from lab.advice.audit.baseline.rules import CLUSTER_REMOVED, IN_BASELINE, changed_omission_finding, not_compared_finding
+from lab.advice.audit.baseline.rules import CLUSTER_REMOVED, IN_BASELINE, changed_unjudged_finding, not_compared_finding
 from lab.advice.audit.baseline.topics import removed_topic_findings
 from lab.advice.audit.result import Audit, Audits, merge_findings
 from lab.advice.audit.sources import AuditOptions
 from lab.advice.discovery.choice import ALL, NoSingleCluster
 from lab.advice.findings.finding import Finding
-from lab.advice.findings.omission import Omitted, Weight
 from lab.advice.findings.rule import Match
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedKind
 from lab.errors import PlanError
 
 AuditFunction = Callable[[Path, AuditOptions], Audits]
@@ -125,25 +125,29 @@ class _Baseline:
     def _newly_skipped_findings(self) -> Iterator[Finding]:
         """Yield a finding for each new file that the audit skips as meant for development, and for each new broker of
         an unknown product. A cluster that seems to be removed may have become one of these."""
-        before = [omission for old in (*self._former.values(), *self._gone) for omission in old.omissions]
-        known_files = {omission.place.name for omission in before}
-        known_brokers = {omission.digest for omission in before if omission.kind is Omitted.BROKER}
-        for omission in (omission for audit in self._new for omission in audit.omissions):
-            if omission.weight is Weight.DEVELOPMENT:
-                is_new = omission.place.name not in known_files
+        before = [
+            unjudged_item for old in (*self._former.values(), *self._gone) for unjudged_item in old.unjudged_items
+        ]
+        known_files = {unjudged_item.place.name for unjudged_item in before}
+        known_brokers = {unjudged_item.digest for unjudged_item in before if unjudged_item.kind is UnjudgedKind.BROKER}
+        for unjudged_item in (unjudged_item for audit in self._new for unjudged_item in audit.unjudged_items):
+            if unjudged_item.relevance is Relevance.DEVELOPMENT:
+                is_new = unjudged_item.place.name not in known_files
             else:
-                is_new = omission.kind is Omitted.BROKER and omission.digest not in known_brokers
+                is_new = unjudged_item.kind is UnjudgedKind.BROKER and unjudged_item.digest not in known_brokers
             if is_new:
-                yield changed_omission_finding(omission)
+                yield changed_unjudged_finding(unjudged_item)
 
     def _added_cluster_findings(self, audit: Audit) -> Iterator[Finding]:
         """Yield the findings of a newly added cluster: its errors, and its unjudged parts that may affect message loss,
         unless another cluster already had the same parts."""
         yield from (replace(finding, is_accepted=False) for finding in audit.findings if finding.is_error)
-        old_digests = {omission.digest for old in self._former.values() for omission in compared_omissions(old)}
-        for omission in audit.omissions:
-            if omission.weight is Weight.DECIDING and omission.digest not in old_digests:
-                yield changed_omission_finding(omission)
+        old_digests = {
+            unjudged_item.digest for old in self._former.values() for unjudged_item in compared_unjudged_items(old)
+        }
+        for unjudged_item in audit.unjudged_items:
+            if unjudged_item.relevance is Relevance.DECIDING and unjudged_item.digest not in old_digests:
+                yield changed_unjudged_finding(unjudged_item)
 
     def _audit_revision(self, revision: Revision, name: str) -> list[Audit]:
         """Check out a file or folder of a revision, and return the audits of its clusters. If that fails, note the

@@ -6,7 +6,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.advice.audit.audit import unjudged_topics_omission
+from lab.advice.audit.audit import unjudged_topics
 from lab.advice.audit.baseline.pairing import Traits, pair_with_baseline, settings_set
 from lab.advice.audit.baseline.regressions import topic_regressions
 from lab.advice.audit.baseline.rules import (
@@ -14,7 +14,7 @@ from lab.advice.audit.baseline.rules import (
     IN_BASELINE,
     PROMISES_LESS,
     TOPIC_REMOVED,
-    changed_omission_finding,
+    changed_unjudged_finding,
     not_compared_finding,
 )
 from lab.advice.audit.result import Audit, JudgedTopic
@@ -261,7 +261,7 @@ class _TopicComparer:
             if client.signature == former_client.signature and (is_topic_unchanged or signatures in compared):
                 continue
             compared.add(signatures)
-            with contextlib.suppress(PlanError):  # the audit names such a client as an omission
+            with contextlib.suppress(PlanError):  # the audit names such a client as an unjudged item
                 now = new.judge(topic, client)
                 before = old.judge(former, former_client)
                 findings += topic_regressions(new.audit, old.audit, now, before)
@@ -280,8 +280,8 @@ class _TopicComparer:
         if are_both_refused and self._new.signature(topic) == self._old.signature(former):
             return
         reason = str(now if isinstance(now, PlanError) else before)
-        omission = unjudged_topics_omission(reason, (str(topic or "the defaults"),), None)
-        yield changed_omission_finding(replace(omission, topics=()), is_gone=not isinstance(now, PlanError))
+        unjudged_item = unjudged_topics(reason, (str(topic or "the defaults"),), None)
+        yield changed_unjudged_finding(replace(unjudged_item, topics=()), is_gone=not isinstance(now, PlanError))
 
     def _added_topic_findings(self, added: Sequence[TopicId]) -> Iterator[Finding]:
         """Yield the errors that new topics and consumers have because of their own settings.
@@ -313,7 +313,7 @@ class _TopicComparer:
         ``inherited`` are the ids of the errors that its cluster or its topic has anyway."""
         judged = self._new.try_judge(topic)
         if isinstance(judged, PlanError):
-            yield changed_omission_finding(unjudged_topics_omission(str(judged), names, None))
+            yield changed_unjudged_finding(unjudged_topics(str(judged), names, None))
             return
         for finding in _self_caused_errors(judged, Scope.CLIENT if topic.consumer else Scope.TOPIC, inherited):
             yield replace(finding, topics=names)

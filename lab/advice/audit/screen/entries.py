@@ -69,9 +69,9 @@ class Entry:
         return [Entry(tuple(findings), self.fold) for findings in (kept, *split_off)]
 
     @property
-    def is_omission(self) -> bool:
+    def unjudged_is(self) -> bool:
         """Whether the entry names something that was not judged."""
-        return self.first.counted is Counted.AS_OMISSION
+        return self.first.counted is Counted.AS_UNJUDGED
 
     @property
     def describes_deployment(self) -> bool:
@@ -137,7 +137,7 @@ def select_unfolded(findings: Sequence[Finding], limit: int = SHOWN_OF_A_RULE) -
 def fold_reason(finding: Finding, *, is_cache: bool = False) -> Fold:
     """Return why the screen shows a finding only briefly, or `Fold.NONE` if it is shown in full. ``is_cache`` says that
     the server holds no messages."""
-    if finding.counted is Counted.AS_OMISSION:
+    if finding.counted is Counted.AS_UNJUDGED:
         return Fold.NONE
     if is_cache and finding.about in _ABOUT_MESSAGES and finding.severity in (Severity.LOSS, Severity.RISK):
         return Fold.CACHE

@@ -35,7 +35,7 @@ class Style:
 
 def entry_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield the lines of one entry for a terminal."""
-    return _omission_lines(entry, style) if entry.is_omission else _finding_lines(entry, style)
+    return _unjudged_lines(entry, style) if entry.unjudged_is else _finding_lines(entry, style)
 
 
 def problem_text(finding: Finding) -> str:
@@ -128,7 +128,7 @@ def _also_remark(findings: Sequence[Finding], entry: Entry, style: Style) -> lis
     return _warning_lines(label, "; ".join(parts))
 
 
-def _omission_lines(entry: Entry, style: Style) -> Iterator[str]:
+def _unjudged_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield the terminal lines for something that was not judged. If it may affect message loss, or with --all, they
     include its effect and the next step. Otherwise they are one sentence."""
     finding = entry.first

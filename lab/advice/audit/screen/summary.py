@@ -111,11 +111,11 @@ def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
 def verdict_sentence(audit: Audit, selection: Selection) -> str:
     """Return the last sentence of an audit, which counts its errors and warnings, also the folded ones, and explains
     the exit code."""
-    levels = Counter(entry.level for entry in selection.entries if not entry.is_omission)
+    levels = Counter(entry.level for entry in selection.entries if not entry.unjudged_is)
     levels.update(finding.level for finding in selection.surplus if finding.is_error or not finding.is_undecided)
     shows_warnings = levels["warning"] > 0
     levels["warning"] = sum(
-        finding.level == "warning" and not finding.is_accepted and finding.counted is not Counted.AS_OMISSION
+        finding.level == "warning" and not finding.is_accepted and finding.counted is not Counted.AS_UNJUDGED
         for finding in audit.findings
     )
     counts = _counts_text(levels, audit, selection)
@@ -138,8 +138,8 @@ def _counts_text(levels: Counter[str], audit: Audit, selection: Selection) -> st
     counts = [errors, many(levels["warning"], "warning")]
     if levels["note"]:
         counts.append(many(levels["note"], "note"))
-    if audit.omissions:
-        counts.append(f"{many(len(audit.omissions), 'thing')} not judged")
+    if audit.unjudged_items:
+        counts.append(f"{many(len(audit.unjudged_items), 'thing')} not judged")
     return ", ".join(counts)
 
 

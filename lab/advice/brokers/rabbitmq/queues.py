@@ -25,7 +25,7 @@ from lab.advice.config_parsing.file_reading import Entry, Part, Reading
 from lab.advice.config_parsing.inventory import Description, TopicId
 from lab.advice.config_parsing.ledger import Effect, members_named
 from lab.advice.config_parsing.setting_rules import OTHER_HOSTS, SECURITY, Rules
-from lab.advice.findings.omission import digest_of
+from lab.advice.findings.unjudged_item import digest_of
 from lab.advice.formats.json_files import JsonObject, json_of, objects_in
 from lab.plan.settings.formats.text_files import TextFile
 from lab.systems.rabbitmq.mirrors import HA_MODE, is_mirrored

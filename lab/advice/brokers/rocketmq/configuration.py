@@ -30,7 +30,7 @@ from lab.advice.brokers.rocketmq.vendor_keys import OF_NAME_SERVERS, OF_NEW_BROK
 from lab.advice.config_parsing.candidate_files import candidates
 from lab.advice.config_parsing.file_reading import Entry, Part, Reader, Reading, without
 from lab.advice.config_parsing.setting_rules import ADDRESSES, NAMES, OTHER_HOSTS, PATHS, RUNS_CODE, SECURITY, Rules
-from lab.advice.findings.omission import Weight
+from lab.advice.findings.unjudged_item import Relevance
 from lab.errors import PlanError, SetupError
 from lab.plan.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, ClusterTable, Plan
 from lab.plan.settings.assignments import Layer, Origin
@@ -171,7 +171,7 @@ def _built(reading: Reading, cluster: DeployedCluster) -> LabCluster | None:
         reading.cannot_build(files, f"the group {name} is not built: {reason}")
         first = groups[name][0]
         note_no_forecast(
-            reading, first, f"no test cluster can be built for {first.shown_group}: {reason}", Weight.MINOR
+            reading, first, f"no test cluster can be built for {first.shown_group}: {reason}", Relevance.MINOR
         )
     if refused:
         return None
@@ -325,7 +325,7 @@ def _part(reading: Reading, file: TextFile, *, is_final: bool) -> Part:
                 cannot_judge(reading, entry, f"{key}: its value is a placeholder that something fills in later")
             continue
         if key == "storeType" and entry.value != "default":
-            cannot_judge(reading, entry, "the lab cannot build a store with RocksDB", Weight.MINOR)
+            cannot_judge(reading, entry, "the lab cannot build a store with RocksDB", Relevance.MINOR)
             continue
         entries[key] = entry
     return Part(file, entries)
@@ -345,7 +345,7 @@ def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
         part = Part(file, {key: Entry(key, value.strip(), file, line) for key, value, line in settings})
         if part.value("controllerType", "DLedger") != "DLedger":
             cannot_judge(
-                reading, part.entries["controllerType"], "the lab cannot build controllers with jRaft", Weight.MINOR
+                reading, part.entries["controllerType"], "the lab cannot build controllers with jRaft", Relevance.MINOR
             )
         parts.append(reading.applicable(without(part, ("controllerType",)), rules))
     reading.apply("namesrv", parts, rules)

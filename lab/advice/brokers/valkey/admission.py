@@ -32,8 +32,8 @@ from lab.advice.config_parsing.identities import (
     of_each_node,
     repeated_ids,
 )
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.node_values import ID
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.entries import Entry, Part
@@ -87,8 +87,8 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     yield from renamed_commands(nodes)
 
 
-def unjudged_accounts(reading: Reading, nodes: Sequence[Part]) -> Iterator[Omission]:
-    """Yield one omission for each reason why the ACL files of a cluster do not tell whom its nodes admit."""
+def unjudged_accounts(reading: Reading, nodes: Sequence[Part]) -> Iterator[UnjudgedItem]:
+    """Yield one unjudged item for each reason why the ACL files of a cluster do not tell whom its nodes admit."""
     if reading.tables["cluster"].get("replicas", 1) == 1:
         return
     missing = [node for node in nodes if node.value(ACL_FILE)]
@@ -102,7 +102,7 @@ def unjudged_accounts(reading: Reading, nodes: Sequence[Part]) -> Iterator[Omiss
         if affected:
             what = f"whether the nodes admit each other is not judged, since {reason}"
             place = places_of(affected, ACL_FILE, READ_ACL_FILE)[0]
-            yield Omission(Omitted.FILE, place, what, Weight.MINOR, step, digest=digest_of(what))
+            yield UnjudgedItem(UnjudgedKind.FILE, place, what, Relevance.MINOR, step, digest=digest_of(what))
 
 
 def _master_first(servers: Sequence[Part]) -> list[Part | None]:

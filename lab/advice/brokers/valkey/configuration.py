@@ -36,7 +36,7 @@ from lab.advice.config_parsing.setting_rules import (
     matching,
 )
 from lab.advice.config_parsing.unwrapping import BeyondLab
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.errors import SetupError
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.text_files import TextFile, places_text
@@ -173,8 +173,8 @@ def _read(reading: Reading) -> None:
     }
     reading.apply_topic(masters, TopicId(master) if masters and master else None, apply, "master", descriptions)
     sentinels = [_sentinel(file, lines[file], master) for file in watching]
-    reading.inventory.omissions += unjudged_accounts(reading, [*servers, *sentinels])
-    reading.inventory.omissions += unjudged_loopback(reading, servers, sentinels)
+    reading.inventory.unjudged_items += unjudged_accounts(reading, [*servers, *sentinels])
+    reading.inventory.unjudged_items += unjudged_loopback(reading, servers, sentinels)
 
 
 def _name_lines_without_master(reading: Reading, lines: Sequence[Line], monitors: Sequence[str]) -> None:
@@ -353,7 +353,7 @@ def _set_nodes(
     elif len(sentinels) == 1 and not others:
         watchers = int(reading.guess(Guess.COORDINATORS, watchers))
         if watchers > max(count, USUAL_NODES) and not reading.is_overruled("quorum"):
-            reading.inventory.omissions.append(_unseen_sentinels(sentinels, watchers))
+            reading.inventory.unjudged_items.append(_unseen_sentinels(sentinels, watchers))
     is_beside = watchers == count and all(BROKER in one.roles for one in reading.deployment.with_role(SENTINEL))
     place = "one beside each server, which fails with it" if is_beside else "each on a host of its own"
     reading.rely_on(f"{many(watchers, 'Sentinel')} watch{'es' * (watchers == 1)} them, {why}: {place}.")
@@ -361,14 +361,14 @@ def _set_nodes(
         reading.tables["cluster"]["roles"] = {"sentinel": watchers}
 
 
-def _unseen_sentinels(sentinels: Sequence[Part], count: int) -> Omission:
+def _unseen_sentinels(sentinels: Sequence[Part], count: int) -> UnjudgedItem:
     """Return the doubt about a quorum that needs more Sentinels than there are servers."""
     what = f"only the quorum suggests that there are {count} Sentinels"
     cost = "if there are no more than the quorum, the loss of one prevents a failover"
     step = "give the file of each Sentinel, or lower the quorum"
     place = places_of(sentinels, "quorum")[0]
-    return Omission(
-        Omitted.NODE, place, what, Weight.DECIDING, step, digest=digest_of(what), cost=cost, doubts_guess=True
+    return UnjudgedItem(
+        UnjudgedKind.NODE, place, what, Relevance.DECIDING, step, digest=digest_of(what), cost=cost, doubts_guess=True
     )
 
 

@@ -12,8 +12,8 @@ from checkers.text.formatting import many
 from lab.advice.brokers.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
 from lab.advice.config_parsing.file_reading import Reading
 from lab.advice.config_parsing.identities import files_used_unchanged, is_literal, is_loopback, of_each_node
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.entries import Part
 from lab.systems.valkey.modes import WITHOUT_SENTINELS
@@ -47,9 +47,9 @@ def loopback_mistakes(
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, CHANGE, SENTINEL)
 
 
-def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[Omission]:
-    """Yield an omission if the one file of all Sentinels monitors the loopback, and nothing shows whether the nodes
-    share a host."""
+def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part]) -> Iterator[UnjudgedItem]:
+    """Yield an unjudged item if the one file of all Sentinels monitors the loopback, and nothing shows whether the
+    nodes share a host."""
     has_failover = reading.mode != WITHOUT_SENTINELS and reading.tables["cluster"].get("replicas", 1) > 1
     if not (has_failover and _is_sample(sentinels) and _monitors_loopback(sentinels[0])):
         return
@@ -59,8 +59,10 @@ def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequ
     if not any(map(is_loopback, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
         what = "the only file of the Sentinels monitors the loopback, so on several hosts they would not fail over"
         step = f"{CHANGE}, or add the files of all nodes"
-        weight = Weight.DECIDING if is_exact else Weight.MINOR
-        yield Omission(Omitted.NODE, places_of(sentinels, "quorum")[0], what, weight, step, digest=digest_of(what))
+        relevance = Relevance.DECIDING if is_exact else Relevance.MINOR
+        yield UnjudgedItem(
+            UnjudgedKind.NODE, places_of(sentinels, "quorum")[0], what, relevance, step, digest=digest_of(what)
+        )
 
 
 def _is_sample(sentinels: Sequence[Part]) -> bool:

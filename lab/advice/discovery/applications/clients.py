@@ -11,7 +11,7 @@ from lab.advice.config_parsing.detection_patterns import CHANGED_SETTINGS
 from lab.advice.config_parsing.file_reading import Reading
 from lab.advice.config_parsing.inventory import Client, Guess, Inventory
 from lab.advice.config_parsing.libraries import CHECKS_RESULT, Side
-from lab.advice.findings.omission import Omission, Omitted, Weight
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind
 from lab.advice.formats.dependencies import Ecosystem
 from lab.plan.settings.assignments import Layer
 from lab.plan.settings.formats.entries import Part
@@ -35,7 +35,7 @@ def add_library_clients(reading: Reading) -> None:
     inventory.weak_topics = [*dict.fromkeys(weak_topics)]
     inventory.clients = _all_clients(reading)
     inventory.declared_topic = next(filter(None, (use.declared_topic for use in uses)), None)
-    inventory.omissions += _unread_value_omissions(reading)
+    inventory.unjudged_items += _unjudged_unread_values(reading)
     _register_code_files(inventory)
     if uses:
         inventory.guesses.pop(Guess.CLIENT, None)
@@ -84,7 +84,7 @@ def _assumption_sentences(values: Sequence[ClientValue]) -> Iterator[str]:
         yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits, 1)})."
 
 
-def _unread_value_omissions(reading: Reading) -> Iterator[Omission]:
+def _unjudged_unread_values(reading: Reading) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each line of code that gives a known option of a client or a topic a value which
     the lab cannot read. It keeps the audit from passing, unless --set states that value."""
     for use in reading.inventory.libraries:
@@ -105,7 +105,7 @@ def _unread_value_omissions(reading: Reading) -> Iterator[Omission]:
                 step = "audit a dump of the running cluster"
             cost = "the forecast holds only for a safe value"
             for place in value.places:
-                yield Omission(Omitted.SOURCE, place, what, Weight.DECIDING, step, cost=cost)
+                yield UnjudgedItem(UnjudgedKind.SOURCE, place, what, Relevance.DECIDING, step, cost=cost)
 
 
 def _find_library_use(client: Client, uses: Sequence[LibraryUse]) -> LibraryUse | None:

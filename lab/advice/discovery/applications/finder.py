@@ -14,17 +14,17 @@ from lab.advice.discovery.applications.deployed import deployed_names
 from lab.advice.discovery.applications.modules import Application, Module, Unreadable, find_applications
 from lab.advice.discovery.applications.source_files import SourceFile, is_in_other_language, load_source_file
 from lab.advice.discovery.applications.unjudged import (
-    foreign_code_omissions,
-    locked_client_omissions,
-    unknown_default_omissions,
-    unknown_import_omissions,
-    unknown_package_omissions,
+    unjudged_foreign_codes,
+    unjudged_locked_clients,
+    unjudged_unknown_defaults,
+    unjudged_unknown_imports,
+    unjudged_unknown_packages,
 )
 from lab.advice.discovery.applications.uses import ApplicationCode
 from lab.advice.discovery.found import FoundCluster, clusters_concerned
 from lab.advice.discovery.layout import folder_environment
 from lab.advice.discovery.listing import Listing
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats import spring
 from lab.advice.formats.dependencies import Ecosystem
 from lab.plan.settings.formats.text_files import Place
@@ -37,7 +37,9 @@ class SystemUses:
     """How the applications of a source use one system."""
 
     uses: list[LibraryUse] = field(default_factory=list)
-    omissions: dict[LibraryUse | None, list[Omission]] = field(default_factory=dict)  # None: of no known application
+    unjudged_items: dict[LibraryUse | None, list[UnjudgedItem]] = field(
+        default_factory=dict
+    )  # None: of no known application
 
 
 class Applications:
@@ -55,11 +57,11 @@ class Applications:
         """Return which client libraries of a broker ``system`` the applications use, with which values, and which of
         their code could not be judged. The answer is cached."""
         if system not in self._uses_by_system:
-            result = SystemUses(omissions={None: [*self._unreadable_build_omissions(system)]})
+            result = SystemUses(unjudged_items={None: [*self._unjudged_unreadable_builds(system)]})
             for use, files in self._find_uses(system):
                 result.uses.append(use)
-                result.omissions[use] = [*self._unjudged_code_omissions(use, files), *unknown_default_omissions(use)]
-            result.omissions[None] += dict.fromkeys(self._unknown_client_omissions(system, result.uses))
+                result.unjudged_items[use] = [*self._unjudged_code(use, files), *unjudged_unknown_defaults(use)]
+            result.unjudged_items[None] += dict.fromkeys(self._unjudged_unknown_clients(system, result.uses))
             self._uses_by_system[system] = result
         return self._uses_by_system[system]
 
@@ -112,7 +114,7 @@ class Applications:
         all_uses = self.system_uses(cluster.system)
         same_system = [other for other in clusters if other.system == cluster.system]
         uses = [use for use in all_uses.uses if _belongs_to_cluster(use, cluster, same_system)]
-        return SystemUses(uses, {use: all_uses.omissions[use] for use in (None, *uses)})
+        return SystemUses(uses, {use: all_uses.unjudged_items[use] for use in (None, *uses)})
 
     @cached_property
     def _deployed_names(self) -> list[str]:
@@ -136,17 +138,17 @@ class Applications:
                     self._loaded[module] += filter(None, [load_source_file(words, self._listing.source, name)])
         return self._loaded[module]
 
-    def _unreadable_build_omissions(self, system: str) -> Iterator[Omission]:
-        """Yield an omission for each build file that cannot be parsed and mentions the system or its libraries."""
+    def _unjudged_unreadable_builds(self, system: str) -> Iterator[UnjudgedItem]:
+        """Yield an unjudged item for each build file that cannot be parsed and mentions the system or its libraries."""
         words = {word for ecosystem in Ecosystem for word in _system_words(system, ecosystem)}
         _, unreadable = self._applications
         for file, reason in unreadable.items():
             if any(word in file.text.lower() for word in words):
                 what = f"the libraries in this file are not read, since {reason}"
                 digest = digest_of(file.text)
-                yield Omission(Omitted.FILE, file.place(), what, Weight.MINOR, "correct it", digest=digest)
+                yield UnjudgedItem(UnjudgedKind.FILE, file.place(), what, Relevance.MINOR, "correct it", digest=digest)
 
-    def _unknown_client_omissions(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[Omission]:
+    def _unjudged_unknown_clients(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[UnjudgedItem]:
         """Yield a "not judged" record for each client of a system that is not among the known libraries' ``uses``. For
         each application only the best evidence is named: its build file, else an import, else a lock file."""
         signs = readers()[system].signs
@@ -156,14 +158,14 @@ class Applications:
         used_packages = [library.packages for use in uses for library in use.library.with_bases]
         applications, _ = self._applications
         for modules in applications:
-            omissions = [*unknown_package_omissions(modules, signs.clients, libraries)]
-            if not omissions and all((module.ecosystem, module.folder) not in covered for module in modules):
+            unjudged_items = [*unjudged_unknown_packages(modules, signs.clients, libraries)]
+            if not unjudged_items and all((module.ecosystem, module.folder) not in covered for module in modules):
                 files = (file for module in modules for file in self._load_sources(module))
-                omissions = [*unknown_import_omissions(files, signs.clients, words)]
-                if not omissions:
-                    omissions = [*locked_client_omissions(modules, signs.clients, libraries, used_packages)][:1]
-            yield from omissions
-        yield from foreign_code_omissions(self._other_language_sources, signs.clients)
+                unjudged_items = [*unjudged_unknown_imports(files, signs.clients, words)]
+                if not unjudged_items:
+                    unjudged_items = [*unjudged_locked_clients(modules, signs.clients, libraries, used_packages)][:1]
+            yield from unjudged_items
+        yield from unjudged_foreign_codes(self._other_language_sources, signs.clients)
 
     @cached_property
     def _other_language_sources(self) -> list[SourceFile]:
@@ -175,7 +177,7 @@ class Applications:
                 files += filter(None, [load_source_file(words, self._listing.source, name)])
         return files
 
-    def _unjudged_code_omissions(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[Omission]:
+    def _unjudged_code(self, use: LibraryUse, files: Sequence[SourceFile]) -> Iterator[UnjudgedItem]:
         """Yield a "not judged" record for each reason why calls in the ``files`` that use a library were not analyzed:
         an unsupported language, a missing parser, or too much code. Each record points at the first such file."""
         has_rules = any(member.rules for member in use.library.with_bases)
@@ -189,7 +191,7 @@ class Applications:
                 first_files.setdefault(("there is too much of it", "audit the folder of each application"), file)
         for (reason, step), file in first_files.items():
             what = f"the source code that uses {use.library.name} is not judged, since {reason}"
-            yield Omission(Omitted.SOURCE, Place(file.name, file.path), what, Weight.MINOR, step)
+            yield UnjudgedItem(UnjudgedKind.SOURCE, Place(file.name, file.path), what, Relevance.MINOR, step)
 
 
 @cache

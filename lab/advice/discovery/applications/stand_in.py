@@ -9,7 +9,7 @@ from lab.advice.discovery.applications.finder import Applications
 from lab.advice.discovery.choice import ALL, Choice, audited_clusters, dump_lines, system_title
 from lab.advice.discovery.found import FoundCluster, Survey
 from lab.advice.discovery.listing import Listing
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats import spring
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.formats.text_files import UNWRAPPED, Place, TextFile, unwrapped_file
@@ -79,14 +79,14 @@ def note_stand_in(reading: Reading, cluster: FoundCluster, source: Place) -> Non
     inventory.overview = ()
     inventory.guesses = {}
     what = f"no file describes the cluster of {system_title(cluster.system)}"
-    omission = Omission(
-        Omitted.TOPIC_OR_CLUSTER,
+    unjudged_item = UnjudgedItem(
+        UnjudgedKind.TOPIC_OR_CLUSTER,
         source,
         what,
-        Weight.MINOR,
+        Relevance.MINOR,
         next_step="add its files, or a dump",
         command="; ".join(dump_lines(cluster.system, "lab audit")),
         digest=digest_of(what),
         cost="only its clients are judged, as those of a sound cluster",
     )
-    inventory.omissions.append(omission)
+    inventory.unjudged_items.append(unjudged_item)

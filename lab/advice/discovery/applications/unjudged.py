@@ -11,7 +11,7 @@ from lab.advice.config_parsing.client_values import LibraryUse
 from lab.advice.config_parsing.libraries import Library
 from lab.advice.discovery.applications.modules import Application
 from lab.advice.discovery.applications.source_files import SourceFile
-from lab.advice.findings.omission import Omission, Omitted, Weight
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind
 from lab.plan.settings.formats.text_files import Place
 
 IMPORTS_WITHIN: Final = 10_000
@@ -29,30 +29,30 @@ _IMPORT: Final = re.compile(
 _COST: Final = "the lab's own, careful client is assumed in its place"
 
 
-def unknown_package_omissions(
+def unjudged_unknown_packages(
     modules: Application, client_pattern: str, libraries: Sequence[Library]
-) -> Iterator[Omission]:
-    """Yield an omission for each dependency in an application's build files that looks like a client, since its name
-    has ``client_pattern``, but is none of the known ``libraries``."""
+) -> Iterator[UnjudgedItem]:
+    """Yield an unjudged item for each dependency in an application's build files that looks like a client, since its
+    name has ``client_pattern``, but is none of the known ``libraries``."""
     for build in (build for module in modules for build in module.builds):
         for package, _, place, *_ in build.dependencies:
             if is_client(package, client_pattern) and not _find_library(package, libraries):
-                yield _client_omission(place, f"the lab does not know the defaults of {_printable_package(package)}")
+                yield _unjudged_client(place, f"the lab does not know the defaults of {_printable_package(package)}")
 
 
-def unknown_default_omissions(use: LibraryUse) -> Iterator[Omission]:
+def unjudged_unknown_defaults(use: LibraryUse) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record if no file tells a library's version, although its defaults for settings that affect
     message loss depend on the version."""
     if settings := use.unknown_defaults:
         what = f"the version of {use.library.name} is unknown, and so is its default of {listed(settings)}"
         cost = "the forecast holds only for safe values"
         step = "state the version in the build file, or set the values"
-        yield Omission(Omitted.SOURCE, use.place, what, Weight.MINOR, step, cost=cost)
+        yield UnjudgedItem(UnjudgedKind.SOURCE, use.place, what, Relevance.MINOR, step, cost=cost)
 
 
-def locked_client_omissions(
+def unjudged_locked_clients(
     modules: Application, client_pattern: str, libraries: Sequence[Library], used_packages: Sequence[str]
-) -> Iterator[Omission]:
+) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each client library that only a lock file shows, because the application gets it
     through another package.
 
@@ -71,12 +71,12 @@ def locked_client_omissions(
             and not any(re.fullmatch(pattern, package) for pattern in used_packages)
         ):
             what = f"the use of {_printable_package(package)} is not judged, since no build file or import shows it"
-            yield _client_omission(place, what)
+            yield _unjudged_client(place, what)
 
 
-def unknown_import_omissions(
+def unjudged_unknown_imports(
     files: Iterable[SourceFile], client_pattern: str, words: Sequence[str]
-) -> Iterator[Omission]:
+) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for the first import of a broker's client library in these files, one for each
     language.
 
@@ -94,10 +94,10 @@ def unknown_import_omissions(
         if match := _find_client_import(file.code, file, client_pattern):
             reported_languages.add(file.language)
             place = Place(file.name, file.path, file.code.count("\n", 0, match.start()) + 1)
-            yield _client_omission(place, "this code is not judged, since the lab does not know its client library")
+            yield _unjudged_client(place, "this code is not judged, since the lab does not know its client library")
 
 
-def foreign_code_omissions(files: Iterable[SourceFile], client_pattern: str) -> Iterator[Omission]:
+def unjudged_foreign_codes(files: Iterable[SourceFile], client_pattern: str) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each language that the audit does not read, at the first of these files whose
     code has a name like that of a broker's client. An import is not needed: PHP's extensions, for one, have none."""
     reported_languages = set()
@@ -108,7 +108,7 @@ def foreign_code_omissions(files: Iterable[SourceFile], client_pattern: str) -> 
         if match := next((name for name in names if is_client(name[0], client_pattern)), None):
             reported_languages.add(file.language)
             place = Place(file.name, file.path, file.code.count("\n", 0, match.start()) + 1)
-            yield _client_omission(place, "this code is not judged, since the lab does not know its client library")
+            yield _unjudged_client(place, "this code is not judged, since the lab does not know its client library")
 
 
 def _find_client_import(text: str, file: SourceFile, client_pattern: str) -> re.Match[str] | None:
@@ -151,6 +151,6 @@ def _printable_package(package: str) -> str:
     return re.split(r"[^\w@./:-]", package)[0][:100].rstrip("_-")
 
 
-def _client_omission(place: Place, what: str) -> Omission:
-    """Return a minor omission about a client whose library is not judged."""
-    return Omission(Omitted.SOURCE, place, what, Weight.MINOR, cost=_COST)
+def _unjudged_client(place: Place, what: str) -> UnjudgedItem:
+    """Return a minor unjudged item about a client whose library is not judged."""
+    return UnjudgedItem(UnjudgedKind.SOURCE, place, what, Relevance.MINOR, cost=_COST)

@@ -16,7 +16,7 @@ from lab.advice.config_parsing.libraries import Library
 from lab.advice.config_parsing.setting_rules import NAMES
 from lab.advice.config_parsing.spring_applications import applications_in
 from lab.advice.config_parsing.stream_keys import account_for_streams
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats.cloud_stream import Binding, bindings_in
 from lab.advice.formats.spring import (
     PLACEHOLDER,
@@ -165,7 +165,7 @@ def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
         digest = digest_of(*sorted(streams))
         what = "the Kafka Streams, transactions and environments of Spring Cloud Stream's binders are not read"
         step = "give their settings as Java properties"
-        reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
+        reading.cannot_judge(UnjudgedItem(UnjudgedKind.FILE, place, what, Relevance.DECIDING, step, digest=digest))
     of_streams = {
         key.removeprefix(_STREAMS).removeprefix("properties."): entry._replace(value=filled_value(entry, entries))
         for key, entry in entries.items()

@@ -11,8 +11,8 @@ from urllib.parse import unquote
 from lab.advice.brokers.nats.configuration import DEFAULT_STORE
 from lab.advice.brokers.nats.vendor_keys import OPTIONS
 from lab.advice.config_parsing.container_servers import Images, Server, option_of
-from lab.advice.config_parsing.ledger import Effect, Unjudged, omissions_of
-from lab.advice.findings.omission import digest_of
+from lab.advice.config_parsing.ledger import Effect, Unjudged, unjudged_items_of
+from lab.advice.findings.unjudged_item import digest_of
 from lab.advice.formats.docker_run import SCRIPTS
 from lab.plan.settings.deployment import Ready
 from lab.plan.settings.formats.placed_texts import Placed, text_of
@@ -36,7 +36,7 @@ def _read(server: Server) -> None:
             server.roles = ()
             return
     if server.has_vendors_image or start.calls(IMAGES.program):
-        server.omissions += omissions_of([*_unknown_options(options)])
+        server.unjudged_items += unjudged_items_of([*_unknown_options(options)])
     path = _path(server, options)
     files = dict[str, list[Placed]]()
 
@@ -63,7 +63,7 @@ def _read(server: Server) -> None:
     store = option_of(options, "sd", "store_dir")
     if store and stores:
         why = "the file has store_dir, too, and nats-server refuses a second one"
-        server.omissions += omissions_of(
+        server.unjudged_items += unjudged_items_of(
             [Unjudged("--store_dir", why, Effect.UNKNOWN, store.place, digest_of(store.text))]
         )
     server.stores = [store.text if store else [*stores, DEFAULT_STORE][0]]

@@ -7,10 +7,10 @@ from lab.advice.brokers.rocketmq.deployment.brokers import STORE_KEYS
 from lab.advice.brokers.rocketmq.deployment.cluster import Broker, DeployedCluster, stored_place
 from lab.advice.brokers.rocketmq.deployment.lab_clusters import LabCluster
 from lab.advice.brokers.rocketmq.deployment.options import with_settings, with_shape
-from lab.advice.brokers.rocketmq.deployment.overview import omissions_of, overview
+from lab.advice.brokers.rocketmq.deployment.overview import overview, unjudged_items_of
 from lab.advice.config_parsing.file_reading import Reading
 from lab.advice.config_parsing.inventory import node_values
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.entries import Entry, Part
 from lab.plan.settings.formats.text_files import Place
@@ -41,11 +41,13 @@ def note_nodes(reading: Reading, cluster: DeployedCluster, outside_containers: S
 def note_unread(reading: Reading, cluster: DeployedCluster) -> None:
     """Note the brokers whose settings are unknown. They may differ from the others, so only an audit goes on."""
     files = {file.name: file for file in (*reading.surroundings().files, *reading.files)}
-    for omission in omissions_of(cluster, files):
+    for unjudged_item in unjudged_items_of(cluster, files):
         if cluster.broker:
-            reading.cannot_judge(omission)
+            reading.cannot_judge(unjudged_item)
         else:
-            reading.cannot_interpret(str(omission.place), "; ".join(filter(None, (omission.what, omission.next_step))))
+            reading.cannot_interpret(
+                str(unjudged_item.place), "; ".join(filter(None, (unjudged_item.what, unjudged_item.next_step)))
+            )
     if not cluster.broker and not reading.mistakes:
         reading.refuse(str(reading.source), "it has no file of a broker: none sets brokerName, brokerId or brokerRole")
     containers = {broker.container for broker in cluster.broker}
@@ -60,20 +62,24 @@ def note_other_groups(reading: Reading, cluster: DeployedCluster, built: LabClus
         if name not in built.groups:
             is_covered = all(parts[id(broker)].value(retention) in ("", *judged) for broker in members)
             what = f"{name} replicates otherwise than {built.groups[0]}, for which the forecast is"
-            note_no_forecast(reading, members[0], what, Weight.MINOR if is_covered else Weight.DECIDING)
+            note_no_forecast(reading, members[0], what, Relevance.MINOR if is_covered else Relevance.DECIDING)
 
 
-def note_no_forecast(reading: Reading, broker: Broker, what: str, weight: Weight) -> None:
+def note_no_forecast(reading: Reading, broker: Broker, what: str, relevance: Relevance) -> None:
     """Note that the group of a broker has no forecast."""
     place = Place(broker.file or broker.address, reading.inventory.paths.get(broker.file, Path()))
     next_step = "--topic GROUP forecasts one group"
     cost = "its nodes are judged, and it has no forecast"
-    omission = Omission(Omitted.TOPIC_OR_CLUSTER, place, what, weight, next_step, digest=digest_of(what), cost=cost)
-    reading.inventory.omissions.append(omission)
+    unjudged_item = UnjudgedItem(
+        UnjudgedKind.TOPIC_OR_CLUSTER, place, what, relevance, next_step, digest=digest_of(what), cost=cost
+    )
+    reading.inventory.unjudged_items.append(unjudged_item)
 
 
-def cannot_judge(reading: Reading, entry: Entry, what: str, weight: Weight = Weight.DECIDING) -> None:
+def cannot_judge(reading: Reading, entry: Entry, what: str, relevance: Relevance = Relevance.DECIDING) -> None:
     """Note a setting that stops an assessment, and that an audit names."""
     place = entry.file.place(entry.line)
-    next_step = "correct it, or overrule it with --set" if weight is Weight.DECIDING else ""
-    reading.cannot_judge(Omission(Omitted.SETTING, place, what, weight, next_step, digest=digest_of(what, entry.value)))
+    next_step = "correct it, or overrule it with --set" if relevance is Relevance.DECIDING else ""
+    reading.cannot_judge(
+        UnjudgedItem(UnjudgedKind.SETTING, place, what, relevance, next_step, digest=digest_of(what, entry.value))
+    )

@@ -6,7 +6,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from lab.advice.brokers.rocketmq.deployment.cluster import SHARED, DeployedCluster, Unread, stored_place
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.formats.text_files import Place, TextFile
 
 
@@ -28,21 +28,25 @@ def overview(cluster: DeployedCluster) -> Iterator[str]:
         yield f"unknown: which {', '.join(lacking)} they share; --save FILE writes the topology, which you can complete"
 
 
-def omissions_of(cluster: DeployedCluster, files: Mapping[str, TextFile]) -> Iterator[Omission]:
+def unjudged_items_of(cluster: DeployedCluster, files: Mapping[str, TextFile]) -> Iterator[UnjudgedItem]:
     """Yield the nodes whose settings are unknown, and the files that make no broker. ``files`` are the user's."""
 
-    def omission(kind: Omitted, where: str, what: str, advice: str = "") -> Omission:
+    def unjudged_item(kind: UnjudgedKind, where: str, what: str, advice: str = "") -> UnjudgedItem:
         stored = stored_place(where)
         file = files.get(stored.file)
         place = Place(stored.file, file.path, stored.line) if file else Place(where, Path())
-        return Omission(kind, place, what, Weight.DECIDING, advice, digest=digest_of(file.text if file else what))
+        return UnjudgedItem(
+            kind, place, what, Relevance.DECIDING, advice, digest=digest_of(file.text if file else what)
+        )
 
-    yield from (omission(Omitted.NODE, remark.where, remark.problem) for remark in cluster.silent)
-    yield from (omission(Omitted.FILE, one.where, one.what, one.advice) for one in cluster.unread if one.advice)
+    yield from (unjudged_item(UnjudgedKind.NODE, remark.where, remark.problem) for remark in cluster.silent)
+    yield from (
+        unjudged_item(UnjudgedKind.FILE, one.where, one.what, one.advice) for one in cluster.unread if one.advice
+    )
 
 
-def with_omissions(cluster: DeployedCluster, omissions: Iterable[Omission]) -> DeployedCluster:
+def with_unjudged(cluster: DeployedCluster, unjudged_items: Iterable[UnjudgedItem]) -> DeployedCluster:
     """Return the cluster to save: with the files that may decide and were not read, so that its audit names them."""
-    files = (one for one in omissions if one.kind is Omitted.FILE and one.weight is Weight.DECIDING)
+    files = (one for one in unjudged_items if one.kind is UnjudgedKind.FILE and one.relevance is Relevance.DECIDING)
     unread = (Unread(where=str(one.place), what=one.what, advice=one.next_step or "audit the files") for one in files)
     return replace(cluster, unread=tuple(dict.fromkeys((*cluster.unread, *unread))))

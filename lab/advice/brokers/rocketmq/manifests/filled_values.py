@@ -6,7 +6,7 @@ from typing import Final
 
 from lab.advice.brokers.rocketmq.deployment.broker_file import PLACEHOLDER, RELEVANT_KEYS
 from lab.advice.config_parsing.container_servers import property_of
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats.container_start import Start
 from lab.plan.settings.formats.placed_texts import Placed
 from lab.plan.settings.formats.text_files import Place
@@ -34,8 +34,10 @@ def filled_keys(start: Start, lines: Sequence[Placed], *, has_unread_script: boo
     return tuple(keys)
 
 
-def unknown_value(key: str, place: Place) -> Omission:
-    """Return the omission for one of the `filled_keys`. Only an address decides nothing about a loss."""
+def unknown_value(key: str, place: Place) -> UnjudgedItem:
+    """Return the unjudged item for one of the `filled_keys`. Only an address decides nothing about a loss."""
     what = f"a script fills in {key}, so its value is unknown"
-    weight = Weight.MINOR if key in _ADDRESS_KEYS else Weight.DECIDING
-    return Omission(Omitted.FILE, place, what, weight, "audit a dump of the running cluster", digest=digest_of(what))
+    relevance = Relevance.MINOR if key in _ADDRESS_KEYS else Relevance.DECIDING
+    return UnjudgedItem(
+        UnjudgedKind.FILE, place, what, relevance, "audit a dump of the running cluster", digest=digest_of(what)
+    )

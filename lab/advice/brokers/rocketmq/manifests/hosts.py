@@ -71,7 +71,7 @@ def _joined(first: Unwrapped, second: Unwrapped) -> Unwrapped:
         assumed=[*first.assumed, *second.assumed],
         conditions=[*first.conditions, *second.conditions],
         left_out=[*first.left_out, *second.left_out],
-        omissions=[*first.omissions, *second.omissions],
+        unjudged_items=[*first.unjudged_items, *second.unjudged_items],
         setup_mistakes=[*first.setup_mistakes, *second.setup_mistakes],
         containers={**first.containers, **second.containers},
     )

@@ -140,7 +140,7 @@ def _read_brokers(server: Server) -> None:
         server.add_file(f"broker-{ordinal}.conf", lines)
         file = server.files[-1] = replace(server.files[-1], mark=_mark(lines, marks))
         filled = filled_keys(start, lines, has_unread_script=not start.calls(PROGRAMS[BROKER]))
-        server.omissions += [unknown_value(key, server.place) for key in filled if ordinal == 0]
+        server.unjudged_items += [unknown_value(key, server.place) for key in filled if ordinal == 0]
         server.started_by[file.name] = replace(
             _container(start),
             doubts=tuple(dict.fromkeys(doubts)),

@@ -13,8 +13,8 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.advice.config_parsing.container_servers import Server
 from lab.advice.config_parsing.identities import is_literal
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.placed_texts import Placed, defaults, text_of
 from lab.systems.valkey.settings import SENTINEL
@@ -146,7 +146,9 @@ def note_doubtful_file(server: Server) -> None:
         what = f"Bitnami's image may edit or ignore {path}, so the passwords and the role of this node are not judged"
         folder = "/bitnami/IMAGE/conf" if SENTINEL in server.roles else "/opt/bitnami/IMAGE/mounted-etc"
         step = f"audit a dump, or mount the file in {folder.replace('IMAGE', server.start.container.image_name)}"
-        server.omissions.append(Omission(Omitted.NODE, server.place, what, Weight.DECIDING, step, "", digest_of(what)))
+        server.unjudged_items.append(
+            UnjudgedItem(UnjudgedKind.NODE, server.place, what, Relevance.DECIDING, step, "", digest_of(what))
+        )
 
 
 def note_ignored_roles(cluster: Sequence[Server]) -> None:

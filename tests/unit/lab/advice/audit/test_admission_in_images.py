@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.advice.findings.omission import Weight
+from lab.advice.findings.unjudged_item import Relevance
 from lab.errors import ExitCode
 from tests.unit.lab.advice.audit.setup_mistakes import NATS_POD, audit_of_text, bitnami, mistakes_in, pods, services
 
@@ -45,7 +45,7 @@ PASSWORD_IN = {  # each has %s for a password that must be hunter22
 @pytest.mark.parametrize(("password", "expected"), [("hunter22", set()), ("hunter23", {"not-admitted"})])
 def test_a_password_in_a_mounted_file_is_compared_with_the_variables(name, password, expected, tmp_path):
     audit = audit_of_text(tmp_path, PASSWORD_IN[name] % password)
-    assert (mistakes_in(audit), audit.omissions) == (expected, ())
+    assert (mistakes_in(audit), audit.unjudged_items) == (expected, ())
     assert "hunter2" not in str(audit.to_json())
 
 
@@ -57,39 +57,44 @@ def test_a_whole_file_makes_the_image_ignore_the_role(name, is_ignored, tmp_path
 
 
 @pytest.mark.parametrize(
-    ("files", "weight"),
+    ("files", "relevance"),
     [
-        (mounting((1,), "/opt/bitnami/redis/etc/redis.conf", WHOLE % "other"), Weight.DECIDING),
-        (mounting((3,), "/opt/bitnami/redis-sentinel/mounted-etc/sentinel.conf", SENTINEL % "other"), Weight.DECIDING),
-        (mounting((0,), "/etc/other", "", OF_ACL), Weight.MINOR),
-        (mounting((0,), "/etc/users.acl", "user shop on nopass", OF_ACL), Weight.MINOR),
+        (mounting((1,), "/opt/bitnami/redis/etc/redis.conf", WHOLE % "other"), Relevance.DECIDING),
+        (
+            mounting((3,), "/opt/bitnami/redis-sentinel/mounted-etc/sentinel.conf", SENTINEL % "other"),
+            Relevance.DECIDING,
+        ),
+        (mounting((0,), "/etc/other", "", OF_ACL), Relevance.MINOR),
+        (mounting((0,), "/etc/users.acl", "user shop on nopass", OF_ACL), Relevance.MINOR),
     ],
 )
-def test_passwords_that_cannot_be_compared_are_named(files, weight, tmp_path):
+def test_passwords_that_cannot_be_compared_are_named(files, relevance, tmp_path):
     audit = audit_of_text(tmp_path, files)
     assert not mistakes_in(audit)
-    assert [omission.weight for omission in audit.omissions if "not judged" in omission.what] == [weight]
+    assert [
+        unjudged_item.relevance for unjudged_item in audit.unjudged_items if "not judged" in unjudged_item.what
+    ] == [relevance]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("more", "is_error", "weights"),
+    ("more", "is_error", "relevances"),
     [
-        ("", False, [Weight.DECIDING]),
+        ("", False, [Relevance.DECIDING]),
         ("sentinel known-replica jobs 192.0.2.2 6379\n", True, []),
         ("--- replica.conf\nreplicaof 192.0.2.1 6379\n", True, []),
         ("--- valkey-2.conf\nappendonly yes\n", True, []),
         ("--- replica.conf\nport 6380\nreplicaof 127.0.0.1 6379\n", False, []),
-        ("--- up.sh\nsed -i s/127.0.0.1/$MASTER/ sentinel.conf\n", False, [Weight.MINOR]),
+        ("--- up.sh\nsed -i s/127.0.0.1/$MASTER/ sentinel.conf\n", False, [Relevance.MINOR]),
     ],
 )
-def test_one_sample_for_all_sentinels_that_monitors_the_loopback(more, is_error, weights, tmp_path):
+def test_one_sample_for_all_sentinels_that_monitors_the_loopback(more, is_error, relevances, tmp_path):
     files = "--- valkey.conf\nappendonly yes\n--- sentinel.conf\nsentinel monitor jobs %s 6379 2\n" + more
     audit, sound = (audit_of_text(tmp_path / host, files % host) for host in ("127.0.0.1", "192.0.2.1"))
     assert mistakes_in(audit) == ({"not-admitted"} if is_error else set())
-    assert [omission.weight for omission in audit.omissions] == weights
+    assert [unjudged_item.relevance for unjudged_item in audit.unjudged_items] == relevances
     assert not mistakes_in(sound)
-    assert not sound.omissions
+    assert not sound.unjudged_items
 
 
 @pytest.mark.slow

@@ -166,7 +166,10 @@ def test_code_that_changes_a_running_server_is_not_judged(system, name, call, is
 
 def test_a_client_in_c_is_named(tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "kafka", {"send.cpp": "#include <librdkafka/rdkafkacpp.h>\n"}))
-    assert ([str(omission.place) for omission in audit.omissions], audit.exit_code) == (["send.cpp:1"], 0)
+    assert ([str(unjudged_item.place) for unjudged_item in audit.unjudged_items], audit.exit_code) == (
+        ["send.cpp:1"],
+        0,
+    )
 
 
 def test_a_setting_of_topics_in_a_producers_file_is_named(tmp_path):
@@ -180,7 +183,7 @@ def test_a_setting_of_topics_in_a_producers_file_is_named(tmp_path):
 )
 def test_a_reset_before_a_join_is_told_from_a_deletion(then, what, tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "rabbitmq", {"node.sh": f"rabbitmqctl reset\nrabbitmqctl {then}\n"}))
-    assert ([what in omission.what for omission in audit.omissions], audit.exit_code) == ([True], 0)
+    assert ([what in unjudged_item.what for unjudged_item in audit.unjudged_items], audit.exit_code) == ([True], 0)
 
 
 def test_a_refusal_begins_with_the_line_that_has_caused_it(tmp_path):

@@ -40,10 +40,10 @@ def test_the_known_server_is_audited_as_without_the_job_which_is_not_judged(tmp_
 
 def test_a_guessed_server_without_a_readable_one_is_not_judged(tmp_path):
     (audit,) = audit_source(composed(tmp_path, job=job("kafka")), AuditOptions()).clusters
-    assert (audit.exit_code, audit.groups, "load.sh" in audit.omissions[-1].what) == (3, (), True)
+    assert (audit.exit_code, audit.groups, "load.sh" in audit.unjudged_items[-1].what) == (3, (), True)
 
 
 def test_the_files_that_a_refused_compose_file_mounts_are_no_cluster_of_their_own(tmp_path):
     unreadable = ROCKETMQ | {"command": "sh /data/start.sh", "volumes": ["./b.conf:/b.conf", "./data:/data"]}
     (audit,) = audit_source(composed(tmp_path, mq=ROCKETMQ, second=unreadable), AuditOptions()).clusters
-    assert (audit.exit_code, audit.groups, "start.sh" in audit.omissions[-1].what) == (3, (), True)
+    assert (audit.exit_code, audit.groups, "start.sh" in audit.unjudged_items[-1].what) == (3, (), True)

@@ -3,7 +3,7 @@
 import pytest
 
 from lab.advice.discovery.applications import finder
-from lab.advice.findings.omission import Omitted
+from lab.advice.findings.unjudged_item import UnjudgedKind
 from lab.errors import ExitCode
 from tests.unit.lab.advice.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.advice.audit.source_snippets import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, ROCKETMQ, SARAMA
@@ -147,7 +147,7 @@ IN_NPM = '{\n  "packages": {\n    "node_modules/kafkajs": {\n      "version": "2
 )
 def test_a_client_that_is_not_judged_is_named(system, name, text, line, tmp_path):
     audit = audit_of(beside_cluster(tmp_path / "with", system, {f"shop/{name}": text}))
-    named = [(one.place.name, one.place.line) for one in audit.omissions if one.kind is Omitted.SOURCE]
+    named = [(one.place.name, one.place.line) for one in audit.unjudged_items if one.kind is UnjudgedKind.SOURCE]
     assert named == [(f"shop/{name}", line)]
     assert audit.exit_code is audit_of(beside_cluster(tmp_path / "without", system, {})).exit_code
 
@@ -168,4 +168,4 @@ def test_a_client_that_is_not_judged_is_named(system, name, text, line, tmp_path
 )
 def test_judged_libraries_companions_and_own_modules_are_not_named(files, tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "kafka", files))
-    assert (audit.omissions, audit.exit_code) == ((), ExitCode.VALID)
+    assert (audit.unjudged_items, audit.exit_code) == ((), ExitCode.VALID)

@@ -55,7 +55,7 @@ def test_a_placeholder_that_nothing_replaces_is_the_first_finding_and_gives_the_
 )
 def test_a_placeholder_that_a_script_may_replace_gives_no_role(tmp_path, beside):
     audit = audit_of(tmp_path, {"b.conf": WITH_PLACEHOLDER, **beside})
-    assert (audit.exit_code, audit.nodes, "placeholder" in audit.omissions[-1].what) == (3, None, True)
+    assert (audit.exit_code, audit.nodes, "placeholder" in audit.unjudged_items[-1].what) == (3, None, True)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from lab.advice.config_parsing.libraries import Side
 from lab.advice.discovery.applications.source_files import required_words
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.findings.finding import Basis, Severity
-from lab.advice.findings.omission import Omitted
+from lab.advice.findings.unjudged_item import UnjudgedKind
 from lab.cli.main import main
 from lab.errors import ExitCode
 from tests.unit.lab.advice.audit.applications import audit_of, beside_cluster, of_clients, pom, written
@@ -163,7 +163,7 @@ BY_EXPRESSION = '"org.apache.kafka:kafka-clients:${versions.kafka}"'
 def test_an_unknown_version_does_not_get_the_safe_default(files, is_known, tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "kafka", files))
     assert ("client.acks=all" in audit.assumed_values) is is_known
-    assert any(omission.kind is Omitted.SOURCE for omission in audit.omissions) is not is_known
+    assert any(unjudged_item.kind is UnjudgedKind.SOURCE for unjudged_item in audit.unjudged_items) is not is_known
 
 
 @pytest.mark.slow
@@ -288,7 +288,7 @@ def test_a_variable_overrules_springs_file(in_file, in_variable, is_error, tmp_p
     }
     audit = audit_of(beside_cluster(tmp_path, "kafka", files))
     assert [one.where for one in audit.findings if one.kind == NONE] == ["k8s/shop.yaml:10"] * is_error
-    assert (audit.exit_code, audit.omissions) == (ExitCode.INVALID if is_error else ExitCode.VALID, ())
+    assert (audit.exit_code, audit.unjudged_items) == (ExitCode.INVALID if is_error else ExitCode.VALID, ())
 
 
 @pytest.mark.parametrize(
@@ -306,7 +306,7 @@ def test_an_unclear_variable_is_named_and_hides_nothing(more, tmp_path):
     }
     audit = audit_of(beside_cluster(tmp_path, "kafka", files | more))
     assert of_clients(audit)[NONE].is_error
-    assert "k8s/shop.yaml" in {omission.place.name for omission in audit.omissions}
+    assert "k8s/shop.yaml" in {unjudged_item.place.name for unjudged_item in audit.unjudged_items}
 
 
 @pytest.mark.slow
@@ -318,7 +318,7 @@ def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     assert configuration.tables["load"]["retries"] == 0
     assert configuration.tables["client"] == {"retryAnotherBrokerWhenNotStoreOK": "true"}
     assert "application.yml" in {*configuration.files} & {*audit.files}
-    assert (audit.omissions, DUPLICATES in of_clients(audit)) == ((), False)
+    assert (audit.unjudged_items, DUPLICATES in of_clients(audit)) == ((), False)
 
 
 @pytest.mark.slow
@@ -337,7 +337,10 @@ def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
 def test_an_application_without_a_cluster_gets_only_its_own_findings(files, code, kinds, tmp_path):
     folder = written(tmp_path / "shop", files)
     audit = audit_of(folder)
-    assert (audit.exit_code, {finding.kind for finding in audit.findings}) == (code, {*kinds, Omitted.TOPIC_OR_CLUSTER})
+    assert (audit.exit_code, {finding.kind for finding in audit.findings}) == (
+        code,
+        {*kinds, UnjudgedKind.TOPIC_OR_CLUSTER},
+    )
     assert not any(group.judged.forecasts for group in audit.groups)
     assert audited(folder, "--baseline", folder)[0] == 0
     assert audited(folder, "--patch", tmp_path / "fixes.patch")[0] == code

@@ -117,8 +117,8 @@ def test_what_is_not_judged_is_never_folded(tmp_path):
         "compose.yml": REDIS.replace("NAME", "cache").replace("OPTIONS", "") + "  q: {image: 'nats-streaming:0'}\n"
     }
     audit = audit_of_folder(written(tmp_path, files))
-    assert audit.omissions
-    assert all(f"not judged[{omission.kind}]" in screen(tmp_path) for omission in audit.omissions)
+    assert audit.unjudged_items
+    assert all(f"not judged[{unjudged_item.kind}]" in screen(tmp_path) for unjudged_item in audit.unjudged_items)
 
 
 def test_the_forecast_counts_the_harmless_events():

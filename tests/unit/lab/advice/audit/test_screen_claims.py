@@ -7,7 +7,7 @@ import pytest
 from checkers.document.markdown import to_markdown
 from lab.advice.audit.report import audit_document
 from lab.advice.audit.screen.entries import Fold, select_findings
-from lab.advice.findings.omission import Omitted
+from lab.advice.findings.unjudged_item import UnjudgedKind
 from lab.errors import ExitCode
 from tests.unit.lab.advice.audit.applications import audit_of, written
 from tests.unit.lab.advice.audit.clusters import EXAMPLES, audited, edited
@@ -72,8 +72,8 @@ def test_a_declaration_in_the_source_code_replaces_the_assumed_topic(tmp_path, m
         return written(tmp_path / name, files | {"app.go": program})
 
     audit = audit_of(folder := folder_with("code", code))
-    (omission,) = (one for one in audit.omissions if one.kind is Omitted.TOPIC_OR_CLUSTER)
-    assert (audit.exit_code, str(omission.place)) == (ExitCode.UNKNOWN, "app.go:3")
+    (unjudged_item,) = (one for one in audit.unjudged_items if one.kind is UnjudgedKind.TOPIC_OR_CLUSTER)
+    assert (audit.exit_code, str(unjudged_item.place)) == (ExitCode.UNKNOWN, "app.go:3")
     assert audited(folder, "--set", f"topic.{setting}")[0] == ExitCode.VALID
     assert audit_of(folder_with("comment", f"// {code}")).exit_code is ExitCode.INVALID
 
@@ -138,8 +138,8 @@ def test_a_known_defect_says_whether_it_was_seen_in_this_version(version, was_se
 def test_scripted_topics_that_do_not_fit_have_one_place(tmp_path):
     script = "".join(f"kafka-topics.sh --create --topic {name} --replication-factor 3\n" for name in "ab")
     audit = audit_of(written(tmp_path, {"compose.yml": ONE_KAFKA, "topics.sh": script}))
-    (omission,) = (one for one in audit.omissions if one.kind is Omitted.TOPIC_OR_CLUSTER)
-    assert (omission.place.name, "topics.sh" in omission.what) == ("topics.sh", False)
+    (unjudged_item,) = (one for one in audit.unjudged_items if one.kind is UnjudgedKind.TOPIC_OR_CLUSTER)
+    assert (unjudged_item.place.name, "topics.sh" in unjudged_item.what) == ("topics.sh", False)
 
 
 def test_a_script_that_writes_a_file_of_grafana_is_no_manifest(tmp_path):

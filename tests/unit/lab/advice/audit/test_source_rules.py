@@ -7,7 +7,7 @@ from lab.advice.config_parsing.libraries import Side
 from lab.advice.discovery.applications import calls, finder
 from lab.advice.discovery.listing import load_listing
 from lab.advice.findings.finding import Basis, Severity
-from lab.advice.findings.omission import Omitted
+from lab.advice.findings.unjudged_item import UnjudgedKind
 from lab.errors import ExitCode
 from tests.unit.lab.advice.audit.applications import audit_of, beside_cluster, of_clients, written
 from tests.unit.lab.advice.audit.clusters import audited, forecast_in
@@ -166,7 +166,9 @@ def test_code_that_is_not_parsed_is_named_and_keeps_the_exit_code(lack, tmp_path
     monkeypatch.setattr(*lack)
     folder = beside_cluster(tmp_path / "new", "rabbitmq", program("amqp-go-auto-ack"))
     audit = audit_of(folder)
-    assert [(omission.kind, omission.place.name) for omission in audit.omissions] == [(Omitted.SOURCE, "shop/a.go")]
+    assert [(unjudged_item.kind, unjudged_item.place.name) for unjudged_item in audit.unjudged_items] == [
+        (UnjudgedKind.SOURCE, "shop/a.go")
+    ]
     assert audit.exit_code is ExitCode.VALID
     assert "client.auto_ack=false" in audit.assumed_values
     assert audited(folder, "--baseline", beside_cluster(tmp_path / "old", "rabbitmq", {}))[0] == 3
@@ -175,4 +177,4 @@ def test_code_that_is_not_parsed_is_named_and_keeps_the_exit_code(lack, tmp_path
 def test_a_safe_option_in_the_code_remains_an_assumption(tmp_path):
     audit = audit_of(beside_cluster(tmp_path, "kafka", program("sarama-no-response", is_safe=True)))
     assert "client.acks=all" in audit.assumed_values
-    assert not audit.omissions
+    assert not audit.unjudged_items

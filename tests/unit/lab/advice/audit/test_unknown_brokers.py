@@ -34,11 +34,13 @@ def test_beside_a_judged_cluster_it_keeps_the_exit_code(system, image, top):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("image", "code", "weight"), [("emqx", 0, "minor"), ("redpandadata/redpanda", 3, "deciding")])
-def test_beside_topics_without_servers_it_decides_if_it_can_hold_them(image, code, weight, top):
+@pytest.mark.parametrize(
+    ("image", "code", "relevance"), [("emqx", 0, "minor"), ("redpandadata/redpanda", 3, "deciding")]
+)
+def test_beside_topics_without_servers_it_decides_if_it_can_hold_them(image, code, relevance, top):
     new = beside(WITHOUT_SERVERS, image)
     found, result = audited(written(top, new), "--accept", "leader-only,single-copy")
-    assert (found, brokers_named(result)) == (code, [weight])
+    assert (found, brokers_named(result)) == (code, [relevance])
     assert compared(top, WITHOUT_SERVERS, new, "folder")[0] == code
 
 

@@ -122,13 +122,13 @@ def test_a_saved_topology_keeps_what_was_not_read(case: str, tmp_path: Path) -> 
     folder = written(tmp_path / "conf", UNREAD[case] + MASTER + SLAVE)
     assert audited(folder, "--save", tmp_path / "saved.toml", "--accept", OF_ONE_PAIR)[0] == 3
     code, result = audited(tmp_path / "saved.toml", "--accept", OF_ONE_PAIR)
-    assert (code, [omission["id"] for omission in result["not_judged"]]) == (3, ["not-read"])
+    assert (code, [unjudged_item["id"] for unjudged_item in result["not_judged"]]) == (3, ["not-read"])
 
 
 def test_an_operator_is_read_with_its_storage(tmp_path: Path) -> None:
     audit = audit_of_folder(written(tmp_path, OPERATOR))
     assert "ephemeral-store" in {finding.kind for finding in audit.findings}
-    assert audit.omissions == ()
+    assert audit.unjudged_items == ()
 
 
 @pytest.mark.parametrize(
@@ -144,7 +144,7 @@ def test_an_operator_is_read_with_its_storage(tmp_path: Path) -> None:
 def test_a_document_is_no_broker_and_no_finding(name: str, text: str, tmp_path: Path) -> None:
     audit = audit_of_folder(written(tmp_path, f"{MASTER}{SLAVE}--- {name}\n{text}"))
     errors = ",".join(finding.kind for finding in audit.findings if finding.is_error)
-    assert (errors, len(audit.nodes.broker), audit.omissions) == (OF_ONE_PAIR, 2, ())
+    assert (errors, len(audit.nodes.broker), audit.unjudged_items) == (OF_ONE_PAIR, 2, ())
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ import pytest
 from lab.advice.config_parsing.configuration import Named
 from lab.advice.discovery.choice import Choice, NoSingleCluster
 from lab.advice.discovery.reading import edited_configuration, read_clusters, read_configuration
-from lab.advice.findings.omission import Weight
+from lab.advice.findings.unjudged_item import Relevance
 from lab.errors import PlanError
 
 NATS = "jetstream {\n  sync_interval: always\n}\ncluster {\n  routes = [nats://a:1, nats://b:1, nats://c:1]\n}\n"
@@ -44,7 +44,10 @@ def test_each_deployed_cluster_is_read_as_its_choice_reads_it():
     assert {cluster.choice for cluster in clusters} == choices
     for cluster in clusters:
         (alone,) = audited({}, system=cluster.choice.system, cluster=cluster.choice.cluster)
-        assert (alone.configuration, alone.inventory.omissions) == (cluster.configuration, cluster.inventory.omissions)
+        assert (alone.configuration, alone.inventory.unjudged_items) == (
+            cluster.configuration,
+            cluster.inventory.unjudged_items,
+        )
         assert (cluster.error is not None) == (cluster.system == "valkey")
         if cluster.configuration:
             assert edited_configuration(cluster.configuration.named, {}).files == cluster.configuration.files
@@ -63,12 +66,14 @@ def test_a_topic_selects_its_clusters_and_other_options_need_one_system():
 
 def test_a_chart_beside_rocketmq_keeps_the_audit_from_passing():
     (cluster,) = audited({"mq/broker.conf": broker(), "chart/Chart.yaml": CHART})
-    assert [omission.weight for omission in cluster.inventory.omissions] == [Weight.DECIDING]
+    assert [unjudged_item.relevance for unjudged_item in cluster.inventory.unjudged_items] == [Relevance.DECIDING]
 
 
 def test_the_template_of_another_broker_leaves_rocketmqs_files_a_cluster():
     (cluster,) = audited({"a.conf": broker(), "b.conf.j2": broker("{{ name }}")})
-    assert [(one.place.name, one.weight) for one in cluster.inventory.omissions] == [("b.conf.j2", Weight.DECIDING)]
+    assert [(one.place.name, one.relevance) for one in cluster.inventory.unjudged_items] == [
+        ("b.conf.j2", Relevance.DECIDING)
+    ]
 
 
 @pytest.mark.slow

@@ -6,16 +6,16 @@ from pathlib import Path
 from lab.advice.advisors import advisor_named
 from lab.advice.discovery.choice import Choice, system_title
 from lab.advice.discovery.unread import Unread, UnreadForm, shell_argument
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.formats.text_files import TextFile
 
 
-def form_omission(form: Unread, files: Sequence[TextFile], source: Path, weight: Weight) -> Omission:
-    """Return the omission which says that a chart, a template or another form is not read, and how to get it judged.
-    ``files`` are all that it consists of, the main one first."""
+def unjudged_form(form: Unread, files: Sequence[TextFile], source: Path, relevance: Relevance) -> UnjudgedItem:
+    """Return the unjudged item which says that a chart, a template or another form is not read, and how to get it
+    judged. ``files`` are all that it consists of, the main one first."""
     step, command = form_next_step(form, source, "lab audit")
     what = f"{form_clause(form)} is not read"
-    return Omission(Omitted.FILE, files[0].place(), what, weight, step, command, files_digest(files))
+    return UnjudgedItem(UnjudgedKind.FILE, files[0].place(), what, relevance, step, command, files_digest(files))
 
 
 def files_digest(files: Sequence[TextFile]) -> str:

@@ -1,4 +1,4 @@
-"""What concerns a cluster and is not judged is named, with its weight. What does not concern it is not."""
+"""What concerns a cluster and is not judged is named, with its relevance. What does not concern it is not."""
 
 import shutil
 import textwrap
@@ -8,13 +8,13 @@ import pytest
 
 from lab.advice.config_parsing.configuration import Named
 from lab.advice.discovery.reading import read_clusters, read_configuration
-from lab.advice.findings.omission import Omitted, Weight
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedKind
 from lab.errors import PlanError
 
 EXAMPLES = Path(__file__).parents[5] / "examples/audit"
-DECIDING = Weight.DECIDING
-MINOR = Weight.MINOR
-DEVELOPMENT = Weight.DEVELOPMENT
+DECIDING = Relevance.DECIDING
+MINOR = Relevance.MINOR
+DEVELOPMENT = Relevance.DEVELOPMENT
 CREATE = "kafka-topics.sh --bootstrap-server $HOST --create --topic refunds"
 STRIMZI = """apiVersion: kafka.strimzi.io/v1beta2
 kind: Kafka
@@ -71,7 +71,9 @@ def inventory(files, system=None):
 
 
 def omitted(files, system=None):
-    return [(omission.place.name, omission.weight) for omission in inventory(files, system).omissions]
+    return [
+        (unjudged_item.place.name, unjudged_item.relevance) for unjudged_item in inventory(files, system).unjudged_items
+    ]
 
 
 @pytest.mark.parametrize("system", ["kafka", "nats", "rabbitmq", "rocketmq", "valkey"])
@@ -89,7 +91,7 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("system", "name", "text", "weight"),
+    ("system", "name", "text", "relevance"),
     [
         ("kafka", "init.sh", f"{CREATE} \\\n  --replication-factor $COPIES\n", DECIDING),
         ("kafka", "init.sh", f"{CREATE} --replication-factor 3 $MORE\n", DECIDING),
@@ -157,8 +159,8 @@ def test_documents_and_unrelated_files_are_no_omissions(system):
         ("valkey", "test/compose.yaml", service("image: apachepulsar/pulsar:4.0.0"), DEVELOPMENT),
     ],
 )
-def test_a_file_that_no_reader_takes_is_named_with_its_weight(system, name, text, weight):
-    assert omitted({name: text}, system) == ([(name, weight)] if weight else [])
+def test_a_file_that_no_reader_takes_is_named_with_its_weight(system, name, text, relevance):
+    assert omitted({name: text}, system) == ([(name, relevance)] if relevance else [])
 
 
 @pytest.mark.parametrize(
@@ -174,14 +176,16 @@ def test_the_topic_of_a_plain_command_is_judged(name, text):
     read = inventory({name: text}, "kafka")
     (refunds,) = (known for known in read.topics if known.name == "refunds")
     assert {value.key: value.text for value in read.read_topic(refunds, None).assignments}["topic.replicas"] == "1"
-    assert read.omissions == []
+    assert read.unjudged_items == []
 
 
 @pytest.mark.parametrize("folder", ["topics/docs", "ci", "demo"])
 def test_a_topic_that_names_the_cluster_is_judged_in_any_folder(folder):
     read = inventory({"kafka.yaml": STRIMZI, f"{folder}/a.yaml": f"{topic('a')}---\n{topic('b', 'other')}"})
     assert [known.name for known in read.topics] == ["a"]
-    assert [(omission.place.line, omission.weight) for omission in read.omissions] == [(10, DEVELOPMENT)]
+    assert [(unjudged_item.place.line, unjudged_item.relevance) for unjudged_item in read.unjudged_items] == [
+        (10, DEVELOPMENT)
+    ]
 
 
 @pytest.mark.parametrize("text", [topic(cluster="mian"), topic(kind="KafkaTopics")])
@@ -200,7 +204,7 @@ def test_a_digest_follows_the_unjudged_text_and_not_its_place():
         chart["templates/t.yaml"] = topic(replicas="{{ .Values.copies }}")
         files = {f"{folder}/{name}": text for name, text in chart.items()}
         files[f"{folder}.yaml"] = pod(f"image: app{more}\nenv:\n- name: KAFKA_ACKS\n  value: '{copies}'")
-        return {omission.digest for omission in inventory(files | {"kafka.yaml": STRIMZI}).omissions}
+        return {unjudged_item.digest for unjudged_item in inventory(files | {"kafka.yaml": STRIMZI}).unjudged_items}
 
     assert len(digests("shop", 1)) == 2
     assert digests("shop", 1) == digests("store", 1, ":2")
@@ -208,11 +212,11 @@ def test_a_digest_follows_the_unjudged_text_and_not_its_place():
 
 
 @pytest.mark.parametrize(
-    ("profile", "text", "weight"), [("prod", ACKS, DECIDING), ("eu", ADDRESS, MINOR), ("local", ACKS, DEVELOPMENT)]
+    ("profile", "text", "relevance"), [("prod", ACKS, DECIDING), ("eu", ADDRESS, MINOR), ("local", ACKS, DEVELOPMENT)]
 )
-def test_a_profile_that_is_not_active_is_named(profile, text, weight):
+def test_a_profile_that_is_not_active_is_named(profile, text, relevance):
     files = {"application.yml": ADDRESS.replace("k:9092", "${KAFKA_ACKS:x}"), f"application-{profile}.yml": text}
-    assert omitted(files, "kafka") == [(f"application-{profile}.yml", weight)]
+    assert omitted(files, "kafka") == [(f"application-{profile}.yml", relevance)]
 
 
 @pytest.mark.parametrize(
@@ -231,7 +235,7 @@ def test_a_client_file_that_cannot_be_judged_stops_only_an_assessment(files):
 
 def test_an_unknown_broker_is_named_also_where_it_is_alone():
     files = {"compose.yaml": service("image: eqalpha/keydb")}
-    assert [omission.kind for omission in inventory(files, "nats").omissions] == [Omitted.BROKER]
+    assert [unjudged_item.kind for unjudged_item in inventory(files, "nats").unjudged_items] == [UnjudgedKind.BROKER]
     with pytest.raises(PlanError, match="KeyDB"):
         inventory(files)
 
@@ -274,7 +278,7 @@ def test_the_digest_of_a_script_covers_the_files_that_it_names(name):
     script = f'. "$HERE/lib.sh"\ncat topics.csv lists/*\n{CREATE} --replication-factor $RF\n'
     files = {"t.sh": script, "lib.sh": ". ./vars.sh\n", name: "RF=3\n"}
     before, unrelated, changed = (
-        inventory(files | change, "kafka").omissions[0].digest for change in ({}, {"b.csv": "1"}, {name: "RF=1\n"})
+        inventory(files | change, "kafka").unjudged_items[0].digest for change in ({}, {"b.csv": "1"}, {name: "RF=1\n"})
     )
     assert before == unrelated != changed
 
@@ -283,12 +287,14 @@ def test_servers_are_judged_without_a_scripted_topic_that_needs_more_of_them():
     files = {"compose.yml": service("image: apache/kafka:3.9.0"), "t.sh": f"{CREATE} --replication-factor 3\n"}
     read = inventory(files)
     assert not read.topics
-    assert [(omission.kind, omission.weight) for omission in read.omissions] == [(Omitted.TOPIC_OR_CLUSTER, DECIDING)]
+    assert [(unjudged_item.kind, unjudged_item.relevance) for unjudged_item in read.unjudged_items] == [
+        (UnjudgedKind.TOPIC_OR_CLUSTER, DECIDING)
+    ]
 
 
 def test_no_dump_is_offered_for_the_topics_of_rocketmq():
-    (omission,) = inventory({"t.sh": "sh mqadmin updateTopic -c C -t a\n"}, "rocketmq").omissions
-    assert (omission.weight, omission.command) == (DECIDING, "")
+    (unjudged_item,) = inventory({"t.sh": "sh mqadmin updateTopic -c C -t a\n"}, "rocketmq").unjudged_items
+    assert (unjudged_item.relevance, unjudged_item.command) == (DECIDING, "")
 
 
 def test_what_a_refused_compose_file_mounts_is_no_second_cluster():

@@ -12,7 +12,7 @@ from typing import Final
 from lab.advice.config_parsing.mentions import Extent, Mention
 from lab.advice.discovery.listing import YAML
 from lab.advice.discovery.unread import plain_text
-from lab.advice.findings.omission import digest_of
+from lab.advice.findings.unjudged_item import digest_of
 from lab.plan.settings.formats.text_files import TextFile
 
 _DOCUMENT_START: Final = re.compile(r"---|- apiversion:")

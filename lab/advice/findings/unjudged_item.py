@@ -9,7 +9,7 @@ from lab.advice.findings.forecast import Failure
 from lab.plan.settings.formats.text_files import Place
 
 
-class Omitted(StrEnum):
+class UnjudgedKind(StrEnum):
     """What was not judged. The values are the ids of the findings."""
 
     FILE = "not-read"  # also a part of one: a profile, a resource or a command of a script
@@ -20,8 +20,8 @@ class Omitted(StrEnum):
     BROKER = "unknown-broker"  # a product that the lab does not know
 
 
-class Weight(Enum):
-    """How much an omission takes from the result."""
+class Relevance(Enum):
+    """How much an unjudged item takes from the result."""
 
     DECIDING = auto()  # it creates a topic or gives a deciding value, so the audit cannot pass
     MINOR = auto()  # as far as the lab can tell, it does neither
@@ -29,13 +29,13 @@ class Weight(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Omission:
+class UnjudgedItem:
     """The texts are clauses, and quote no value that may be a secret."""
 
-    kind: Omitted
+    kind: UnjudgedKind
     place: Place
     what: str  # "a script creates the topic refunds"
-    weight: Weight
+    relevance: Relevance
     next_step: str = ""  # how to get it judged
     command: str = ""  # the complete command for that
     digest: str = ""
@@ -44,15 +44,15 @@ class Omission:
     topics: tuple[str, ...] = ()  # those that it concerns; empty if it is about the whole cluster
     harmed_by: tuple[frozenset[Failure], ...] = ()  # as of a `Finding`
     doubts_guess: bool = False  # a comparison with a baseline settles that guess itself
-    parts: tuple[Omission, ...] = ()  # one for each of several settings, so that a baseline finds the changed one
+    parts: tuple[UnjudgedItem, ...] = ()  # one for each of several settings, so that a baseline finds the changed one
 
     def to_json(self) -> dict[str, Any]:
-        """Return the omission as plain JSON values."""
+        """Return the unjudged item as plain JSON values."""
         return {
             "id": self.kind.value,
             "where": str(self.place),
             "what": self.what,
-            "weight": self.weight.name.lower(),
+            "weight": self.relevance.name.lower(),
             "next_step": self.next_step or None,
             "command": self.command or None,
         }

@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 
 from lab.advice.config_parsing.inventory import Inventory
-from lab.advice.discovery.omissions.forms import files_digest
-from lab.advice.findings.omission import Omission, Omitted, Weight
+from lab.advice.discovery.unjudged.forms import files_digest
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind
 from lab.plan.settings.formats.text_files import Place, TextFile
 
 
-def refused_topic_omissions(scripted: Sequence[TextFile], inventory: Inventory) -> list[Omission]:
+def unjudged_refused_topics(scripted: Sequence[TextFile], inventory: Inventory) -> list[UnjudgedItem]:
     """Return a list with one "not judged" record for the topics that scripts create (``scripted``), if every topic of
     the cluster has settings that cannot work. Otherwise the list is empty.
 
@@ -23,7 +23,7 @@ def refused_topic_omissions(scripted: Sequence[TextFile], inventory: Inventory) 
         reasons += mistakes
     place, reason = _split_off_place(reasons[0], scripted)
     what = f"the topics that scripts create do not fit this cluster: {reason}"
-    return [Omission(Omitted.TOPIC_OR_CLUSTER, place, what, Weight.DECIDING, digest=files_digest(scripted))]
+    return [UnjudgedItem(UnjudgedKind.TOPIC_OR_CLUSTER, place, what, Relevance.DECIDING, digest=files_digest(scripted))]
 
 
 def _split_off_place(mistake: str, scripted: Sequence[TextFile]) -> tuple[Place, str]:

@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Final
 
 from lab.advice.discovery.layout import nearness
-from lab.advice.discovery.omissions.forms import files_digest
+from lab.advice.discovery.unjudged.forms import files_digest
 from lab.advice.discovery.unread import plain_text
 from lab.advice.discovery.unread_forms import SCRIPT
 from lab.plan.settings.formats.text_files import TextFile

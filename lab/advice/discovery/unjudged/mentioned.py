@@ -14,19 +14,19 @@ from lab.advice.discovery.found import Survey
 from lab.advice.discovery.helm import is_rendered, template_command
 from lab.advice.discovery.layout import is_document
 from lab.advice.discovery.listing import YAML, Listing
-from lab.advice.discovery.omissions.forms import dump_step, files_digest
-from lab.advice.discovery.omissions.inputs import ScriptInputs
-from lab.advice.discovery.omissions.passages import Passage, find_passages
+from lab.advice.discovery.unjudged.forms import dump_step, files_digest
+from lab.advice.discovery.unjudged.inputs import ScriptInputs
+from lab.advice.discovery.unjudged.passages import Passage, find_passages
 from lab.advice.discovery.unread import is_manifest, shell_argument
 from lab.advice.discovery.unread_forms import TERRAFORM
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats import spring
 from lab.plan.settings.formats.text_files import TextFile
 
 _DATA: Final = (*YAML, ".json", ".toml", ".properties", ".ini", ".conf", ".cfg")
 
 
-def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterator[Omission]:
+def unjudged_mentions(system: str, listing: Listing, survey: Survey) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each command, resource or variable in the user's files that concerns a broker
     ``system`` and that the audit has not read, such as a script that creates a topic."""
     digests_by_file = _value_source_digests(listing, survey)
@@ -35,14 +35,14 @@ def mentioned_omissions(system: str, listing: Listing, survey: Survey) -> Iterat
     deployed = [cluster for cluster in survey.clusters if cluster.system == system and not cluster.is_for_development]
     is_dumped = {cluster.unwrapped.form for cluster in deployed} == {Form.DUMP}
     for file, passage in _unjudged_passages(system, listing, survey):
-        omission = _passage_omission(system, file, passage, is_dumped=is_dumped)
+        unjudged_item = _unjudged_passage(system, file, passage, is_dumped=is_dumped)
         # The checksum also covers the files from which the passage may take its values.
         if file.name in digests_by_file:
-            omission = replace(omission, digest=digest_of(omission.digest, digests_by_file[file.name]))
+            unjudged_item = replace(unjudged_item, digest=digest_of(unjudged_item.digest, digests_by_file[file.name]))
         elif not file.name.endswith(YAML) and passage.mention.extent in (Extent.COMMAND, Extent.START):
-            omission = replace(omission, digest=digest_of(omission.digest, inputs.digest(file)))
+            unjudged_item = replace(unjudged_item, digest=digest_of(unjudged_item.digest, inputs.digest(file)))
         chart = survey.charts.get(file.name)
-        yield _advise_rendering(omission, listing.source, chart[0]) if chart else omission
+        yield _advise_rendering(unjudged_item, listing.source, chart[0]) if chart else unjudged_item
 
 
 def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterator[tuple[TextFile, Passage]]:
@@ -116,27 +116,27 @@ def _files_covered_otherwise(system: str, listing: Listing, survey: Survey) -> s
     return names
 
 
-def _passage_omission(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> Omission:
+def _unjudged_passage(system: str, file: TextFile, passage: Passage, *, is_dumped: bool) -> UnjudgedItem:
     """Return the "not judged" record for an unread passage of a file, with the step that gets it judged.
 
     If a dump of the cluster is audited (``is_dumped``), the record is only a note, since the dump shows what commands
     and resources have done. That does not hold for a client's value, which no dump shows.
     """
-    weight = Weight.DECIDING if passage.is_deciding else Weight.MINOR
+    relevance = Relevance.DECIDING if passage.is_deciding else Relevance.MINOR
     if passage.mention.extent is Extent.VALUE:
         step = "put the clients' settings into a file of their own, with Spring Boot's or the client's own keys"
         command = ""
     else:
         step, command = dump_step(system)
-        weight = Weight.MINOR if is_dumped else weight
+        relevance = Relevance.MINOR if is_dumped else relevance
     if passage.mention.next_step:
         step = passage.mention.next_step
         command = ""
-    return Omission(
-        Omitted.FILE,
+    return UnjudgedItem(
+        UnjudgedKind.FILE,
         file.place(passage.line),
         passage.mention.what,
-        weight,
+        relevance,
         next_step=step,
         command=command,
         digest=passage.digest,
@@ -161,9 +161,9 @@ def _value_source_digests(listing: Listing, survey: Survey) -> dict[str, str]:
     return digests
 
 
-def _advise_rendering(omission: Omission, source: Path, chart: str) -> Omission:
+def _advise_rendering(unjudged_item: UnjudgedItem, source: Path, chart: str) -> UnjudgedItem:
     """Return the "not judged" record of a Helm template, with the advice to render its chart into the folder
     ``source``. ``chart`` is the name of that chart's Chart.yaml."""
     folder = source / posixpath.dirname(chart)
     output = shell_argument(source / f"{folder.resolve().name}-rendered.yaml")
-    return replace(omission, next_step="render its chart", command=f"{template_command(folder)} > {output}")
+    return replace(unjudged_item, next_step="render its chart", command=f"{template_command(folder)} > {output}")

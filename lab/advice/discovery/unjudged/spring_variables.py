@@ -7,7 +7,7 @@ from typing import Final
 
 from lab.advice.config_parsing.detection_patterns import DetectionPatterns
 from lab.advice.discovery.layout import is_document
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.formats import spring
 from lab.plan.settings.formats.entries import FormatError
 from lab.plan.settings.formats.text_files import Place, TextFile
@@ -19,7 +19,7 @@ _ASSIGNMENT: Final = (
 )
 
 
-def variable_omissions(files: Sequence[TextFile], signs: DetectionPatterns) -> Iterator[Omission]:
+def unjudged_variables(files: Sequence[TextFile], signs: DetectionPatterns) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each variable in a deployment that changes a Spring client's settings which
     affect message loss, by filling in a placeholder or by activating other profiles. ``signs`` are the patterns of one
     broker product."""
@@ -35,8 +35,8 @@ def variable_omissions(files: Sequence[TextFile], signs: DetectionPatterns) -> I
         if any(signs.title.lower() in file.text.lower() for file in application):
             try:
                 documents = spring.documents_in(application)
-                yield from _placeholder_omissions(documents, variables, signs)
-                yield from _profile_omissions(documents, variables, signs)
+                yield from _unjudged_placeholders(documents, variables, signs)
+                yield from _unjudged_profiles(documents, variables, signs)
             except FormatError:  # its reader names the file
                 continue
 
@@ -70,9 +70,9 @@ class _Variables:
                     yield file.place(line), match["value"]
 
 
-def _placeholder_omissions(
+def _unjudged_placeholders(
     documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
-) -> Iterator[Omission]:
+) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each variable that overrides the default of a placeholder, such as ${ACKS:all},
     in a Spring setting that affects message loss. The audit has judged only the default."""
     values = (value for document in documents for value in _deciding_values(document, signs).values())
@@ -81,12 +81,14 @@ def _placeholder_omissions(
             if value != default:
                 what = f"the variable {name}, which sets a client option that affects safety, is not read"
                 step = "make its value the default of the placeholder"
-                yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(name, value))
+                yield UnjudgedItem(
+                    UnjudgedKind.FILE, place, what, Relevance.DECIDING, step, digest=digest_of(name, value)
+                )
 
 
-def _profile_omissions(
+def _unjudged_profiles(
     documents: Sequence[spring.Document], variables: _Variables, signs: DetectionPatterns
-) -> Iterator[Omission]:
+) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each variable that activates other Spring profiles than the audit has judged, if
     those profiles differ in client settings that affect message loss."""
     deciding = [document for document in documents if document.condition and _deciding_values(document, signs)]
@@ -104,7 +106,9 @@ def _profile_omissions(
             settings = sorted(str(_deciding_values(document, signs)) for document in differing)
             what = "a variable chooses other profiles of Spring than the files, with options that affect safety"
             step = f"name the deployed profiles in {_ACTIVE}"
-            yield Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest_of(value, *settings))
+            yield UnjudgedItem(
+                UnjudgedKind.FILE, place, what, Relevance.DECIDING, step, digest=digest_of(value, *settings)
+            )
 
 
 def _deciding_values(document: spring.Document, signs: DetectionPatterns) -> dict[str, str]:

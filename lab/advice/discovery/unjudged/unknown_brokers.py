@@ -9,8 +9,8 @@ from lab.advice.config_parsing.mentions import Extent
 from lab.advice.discovery.helm import CHART
 from lab.advice.discovery.layout import is_document
 from lab.advice.discovery.listing import WRITTEN, YAML
-from lab.advice.discovery.omissions.passages import Lines
-from lab.advice.findings.omission import Omission, Omitted, Weight, digest_of
+from lab.advice.discovery.unjudged.passages import Lines
+from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.formats.text_files import Place, TextFile
 
 PRODUCTS: Final = {
@@ -58,17 +58,17 @@ class UnknownBroker:
 
     product: str
     place: Place
-    digest: str  # as of an `Omission`
+    digest: str  # as of an `UnjudgedItem`
 
     def serves_clients_of(self, system: str) -> bool:
         """Return whether it can take the place of a system's servers, as Redpanda can that of Kafka's."""
         return self.product in _COMPATIBLE.get(system, ())
 
-    def omission(self, weight: Weight) -> Omission:
-        """Return the omission which says that this broker runs in the source and is not judged."""
+    def unjudged_item(self, relevance: Relevance) -> UnjudgedItem:
+        """Return the unjudged item which says that this broker runs in the source and is not judged."""
         what = f"{self.product} runs here, a broker that the lab does not know"
         step = "describe it in a system file, which `lab assess` runs"
-        return Omission(Omitted.BROKER, self.place, what, weight, step, digest=self.digest)
+        return UnjudgedItem(UnjudgedKind.BROKER, self.place, what, relevance, step, digest=self.digest)
 
 
 def find_unknown_brokers(files: Sequence[TextFile]) -> Iterator[UnknownBroker]:
