@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from benches.support.figures import Figure
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.recording.rundir import RunDir
 from lab.stages.checking.checked_plan import check_tables
 from lab.stages.tested_cluster.local_infrastructure import FUSE, LIMITS, PRELOAD
@@ -28,7 +28,7 @@ PLAN: Final = {"seed": 1, "cluster": {"mode": "master-slave", "replicas": 1, "na
 
 def measure() -> list[Figure]:
     """Measure all faults on an idle broker; figures are medians. Raises SetupError if the machine cannot inject one."""
-    checked = check_tables(PLAN, Source("accuracy"))
+    checked = check_tables(PLAN, ParsedToml("accuracy"))
     figures = []
     for abilities, parts in (
         ((), (_measure_power_cuts,)),

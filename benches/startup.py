@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 import psutil
 
-lazy from lab.plan.mistakes import Source
+lazy from lab.plan.mistakes import ParsedToml
 lazy from lab.run import run_plan
 lazy from lab.stages.checking.checked_plan import check_tables
 
@@ -28,7 +28,7 @@ def main(folder: Path) -> None:
             "master": {"brokerRole": "SYNC_MASTER"},
             "nemesis": {"faults": ["kill:one"], "count": 1},
         },
-        Source("bench"),
+        ParsedToml("bench"),
     )
     result = run_plan(checked, folder, began=began)
     timings = result.timings

@@ -70,7 +70,7 @@ from checkers.linearizability.formats.ambiguities import (
     Interpretation,
     judges_reads_alone,
 )
-from checkers.linearizability.formats.source import FailedCas, Format, FormatError
+from checkers.linearizability.formats.opened_file import FailedCas, Format, FormatError
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.linearizability.models import NAMES, Model
 from checkers.linearizability.operations import HistoryError, Operation, Operations, columns, with_integer_times

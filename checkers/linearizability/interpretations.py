@@ -9,8 +9,8 @@ from dataclasses import replace
 from itertools import product
 
 from checkers.linearizability.decision import Decision, InterpretationVerdict
-from checkers.linearizability.formats.ambiguities import Ambiguity, Interpretation, Omission, Resolution
-from checkers.linearizability.formats.source import FormatError
+from checkers.linearizability.formats.ambiguities import Ambiguity, Interpretation, MissingOperation, Resolution
+from checkers.linearizability.formats.opened_file import FormatError
 from checkers.linearizability.operations import Operation
 from checkers.results.verdict import Validity
 
@@ -108,17 +108,19 @@ def without_failed_operations(decision: Decision, operations: Sequence[Operation
     return replace(decision, order=without_failed)
 
 
-def with_omissions(decision: Decision, omissions: Sequence[Omission]) -> Decision:
+def with_omissions(decision: Decision, missing_operations: Sequence[MissingOperation]) -> Decision:
     """Return an unknown decision if something was left out of the history, which may make it valid or invalid."""
-    if not omissions:
+    if not missing_operations:
         return decision
-    ignored = [omission.ignored for omission in omissions if omission.ignored is not None]
+    ignored = [
+        missing_operation.ignored for missing_operation in missing_operations if missing_operation.ignored is not None
+    ]
     readings = []
-    if len(ignored) == len(omissions):
+    if len(ignored) == len(missing_operations):
         options = tuple(answer.option for answer in ignored)
         means = "; ".join(answer.means for answer in ignored)
         readings = [InterpretationVerdict(options, means, decision.verdict)]
-    reasons = [*(omission.description for omission in omissions), *decision.reasons]
+    reasons = [*(missing_operation.description for missing_operation in missing_operations), *decision.reasons]
     return unknown_decision(decision, reasons, readings)
 
 

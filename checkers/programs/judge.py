@@ -21,13 +21,13 @@ from checkers.programs.observations import (
     MissingKeys,
     ObservedBehaviours,
     Obstacle,
-    Omission,
     Pending,
     Start,
     Stop,
     TopicReading,
     UnprovenStore,
     Untried,
+    UntriedKind,
     Wait,
 )
 from checkers.programs.outages import is_outage
@@ -240,7 +240,7 @@ def _remarks(recording: Recording) -> Iterator[ProgramFinding]:
         seen = general_behaviours[-1].seen
         for text in (*seen.get("sends", ()), *seen.get("receives", ())):
             yield ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text)
-    for untried in (one for one in recording.all(Untried) if one.omission is not Omission.WORKING_CONSUMER):
+    for untried in (one for one in recording.all(Untried) if one.omission is not UntriedKind.WORKING_CONSUMER):
         yield ProgramFinding(NOT_TRIED, Severity.NOTE, f"{untried.text}\n{untried.command}".rstrip())
     restarts = {name: flow.restarts for flow in recording.all(Flow) for name in (*flow.producers, *flow.consumers)}
     outage_ns = min((fault.asked_ns for fault in recording.faults if is_outage(fault)), default=math.inf)

@@ -91,7 +91,7 @@ class LastCrash(Observation, frozen=True, kw_only=True):
     program: str
 
 
-class Omission(StrEnum):
+class UntriedKind(StrEnum):
     """What a run has lacked to expose a usual mistake, or to provoke a loss that the settings allow."""
 
     FAULTS_OF_BROKERS = "faults-of-brokers"
@@ -111,7 +111,7 @@ class Omission(StrEnum):
 class Untried(Observation, frozen=True, kw_only=True):
     """The run has not tried what ``text`` says, and ``command`` would."""
 
-    omission: Omission
+    omission: UntriedKind
     text: str
     command: str = ""
 

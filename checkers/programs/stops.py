@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from checkers.programs.observations import ConsumerStop, Moment, Omission, Untried
+from checkers.programs.observations import ConsumerStop, Moment, Untried, UntriedKind
 from checkers.programs.output import RecordedProgram
 from checkers.programs.recording import Recording
 from checkers.programs.result import NOT_TRIED, STANDBY_CONSUMER, ProgramFinding, doubt
@@ -16,7 +16,7 @@ def idle_stop_findings(recording: Recording, consumers: Sequence[RecordedProgram
 
     A stop that has missed the work gives a doubt too. So does a commit that the lab has awaited in vain, unless the
     consumer seems to keep its position elsewhere."""
-    commands = [one.command for one in recording.all(Untried) if one.omission is Omission.WORKING_CONSUMER]
+    commands = [one.command for one in recording.all(Untried) if one.omission is UntriedKind.WORKING_CONSUMER]
     for consumer in consumers:
         stops = [stop for stop in recording.all(ConsumerStop) if stop.program == consumer.name]
         if stop := next((stop for stop in stops if stop.uncommitted_s), None):

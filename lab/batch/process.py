@@ -25,7 +25,7 @@ from lab.recording.phases import ENDED_PHASES, Phase, read_phases
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import REFUSAL, Outcome, read_outcome
 lazy from lab.batch.fork_server import ForkedProcess, ForkServer
-lazy from lab.plan.mistakes import Source
+lazy from lab.plan.mistakes import ParsedToml
 lazy from lab.stages.checking.checked_plan import plan_of_tables
 
 PROGRAM: Final = "lab.cli.run_process"
@@ -197,6 +197,6 @@ def _plan_file(plan: AnyPlan, folder: Path) -> str:
     if isinstance(plan, str | Path):
         return str(plan)
     path = folder / "plan.toml"
-    plan = with_files_in(plan, Path()) if isinstance(plan, Plan) else plan_of_tables(plan, Source("run(…)"))
+    plan = with_files_in(plan, Path()) if isinstance(plan, Plan) else plan_of_tables(plan, ParsedToml("run(…)"))
     path.write_text(write_plan(plan))
     return str(path)

@@ -27,7 +27,7 @@ from lab.apps.fault_steps.faults import Step
 from lab.apps.fault_steps.program_steps import KILL_LEADER
 from lab.apps.fault_steps.target import Target
 from lab.errors import PlanError, SetupError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.node_values import NO_FAILOVER
 from lab.plan.plan import Plan
 from lab.plan.planfile import without_consumers
@@ -96,7 +96,7 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     )
 
 
-def tables_with_files(path: Path, options: RunOptions) -> tuple[dict[str, Any], Source]:
+def tables_with_files(path: Path, options: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
     """Return the tables of a plan without its faults, for the cluster of `options.files`. Raises PlanError."""
     configuration = configuration_with_files(path, options)
     others = replace(options, system=None, version=None, mode=None, replicas=None, settings=())

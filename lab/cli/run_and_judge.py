@@ -16,7 +16,7 @@ from checkers.history.event import HistoryError
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_text, secrets_in
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
-from lab.plan.mistakes import OPTIONS, Source
+from lab.plan.mistakes import OPTIONS, ParsedToml
 from lab.plan.shipped_plans import find_plan
 from lab.plan.synonyms import did_you_mean
 from lab.plan.toml_reader import read_source
@@ -58,7 +58,7 @@ lazy from lab.systems.interface.plan_settings import added_by_lab
 HISTORY = "history.jsonl.zst"
 
 
-def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True) -> tuple[dict[str, Any], Source]:
+def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True) -> tuple[dict[str, Any], ParsedToml]:
     """Read the tables of a plan and lay the options over them. `path` is a file or the name of a shipped plan.
 
     Without a path the plan is empty; a compose file in its place is the system of the default plan. The returned source
@@ -71,7 +71,7 @@ def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True
         return tables_to_run(None, replace(options, system=str(path)))
     if path is not None and is_trusted:
         refuse_users_files(path)
-    source = for_system(Source(OPTIONS) if path is None else read_source(find_plan(path)), options.system)
+    source = for_system(ParsedToml(OPTIONS) if path is None else read_source(find_plan(path)), options.system)
     if is_trusted and options.version is None:
         options = replace(options, version=_path_of_build(source.tables))
     return _with_options(source.tables, source, options)
@@ -84,7 +84,9 @@ def _path_of_build(tables: Mapping[str, Any]) -> str | None:
     return version if isinstance(version, str) and "/" in version else None
 
 
-def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> tuple[dict[str, Any], Source]:
+def _with_options(
+    tables: Mapping[str, Any], source: ParsedToml, options: RunOptions
+) -> tuple[dict[str, Any], ParsedToml]:
     """Lay the options over the tables of a source, or over default ones. The returned source has the origins of the
     settings that this adds. Raises PlanError."""
     merged = apply_options(tables, options)
@@ -95,14 +97,14 @@ def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions
     return upgraded, replace(source, origins={**source.origins, **added_by_lab(merged, upgraded)})
 
 
-def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
+def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
     if path is not None and options.files is not None:
         return tables_with_files(path, options)
     if path is not None:
         return tables_of(path, options)
     tables = with_default_release(default_tables(options), options.system)
-    return _with_options(tables, Source(OPTIONS), options)
+    return _with_options(tables, ParsedToml(OPTIONS), options)
 
 
 def plan_of(path: Path | None, options: RunOptions) -> Plan:
@@ -110,7 +112,7 @@ def plan_of(path: Path | None, options: RunOptions) -> Plan:
     return plan_of_tables(*tables_of(path, options))
 
 
-def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], Source]:
+def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], ParsedToml]:
     """Read the tables of the plan that is stored in a run's folder, or of a plan's file. Raises PlanError."""
     if path.is_dir():
         refuse_unplanned(RunDir(path))

@@ -19,7 +19,7 @@ lazy from lab.batch.real_search.search import Limits
 lazy from lab.cli.batches.real_search_run import run_real_search
 lazy from lab.cli.batches.search_run import SearchOptions, render_json, render_text, run_search, tables_to_search
 lazy from lab.plan.duration import Duration
-lazy from lab.plan.mistakes import Source
+lazy from lab.plan.mistakes import ParsedToml
 lazy from lab.plan.plan import MASTER_SLAVE, ClusterTable
 lazy from lab.show import progress_display
 lazy from lab.stages.checking.options import RunOptions
@@ -171,7 +171,7 @@ def search(
     end(result.exit_code, render_json(result) if as_json else render_text(result))
 
 
-def _search_real_servers(tables: dict[str, Any], source: Source, out: Path, *, as_json: bool, **asked: Any) -> None:
+def _search_real_servers(tables: dict[str, Any], source: ParsedToml, out: Path, *, as_json: bool, **asked: Any) -> None:
     if not asked["real"]:
         raise PlanError("--no-real is for a simulated search, and this one runs on real servers")
     if asked["scheduler"] is None:

@@ -9,7 +9,7 @@ import click
 from click.core import ParameterSource
 
 from checkers.declarations.claims import Claims
-from checkers.programs.observations import Flow, Omission, Untried
+from checkers.programs.observations import Flow, Untried, UntriedKind
 from checkers.programs.recording import Recording
 from checkers.text.passwords import masked_command
 from lab.apps.fault_steps.program_steps import KILL_CONSUMER, LAGGING_FOLLOWERS
@@ -52,26 +52,26 @@ def untried_with_commands(
         yield untried_event(time.monotonic_ns(), omission, clause, command)
 
 
-def command_for(omission: Omission, options: Options, program: Sequence[str], claims: Claims) -> list[str]:
+def command_for(omission: UntriedKind, options: Options, program: Sequence[str], claims: Claims) -> list[str]:
     """Return the command that tries what a run with these options has left out; empty if there is none."""
     given = {option.removesuffix("-query") for option, _ in options}
     removed: Collection[str] = (*OF_FAULTS, *OF_BOUNDS)  # any crash may cause duplicates and failed sends
     added: Options = ()
-    if omission is Omission.KILL_OF_CONSUMER:
+    if omission is UntriedKind.KILL_OF_CONSUMER:
         added = [("--consumer", "COMMAND"), *([] if "--handled" in given else [("--handled", "PATTERN")])]
         added += [("--event", DEFAULT)] * ("--plan" in given)
-    elif omission is Omission.KILL_OF_OTHER_CONSUMERS:
+    elif omission is UntriedKind.KILL_OF_OTHER_CONSUMERS:
         added = (("--event", KILL_CONSUMER),)
-    elif omission is Omission.WORKING_CONSUMER:  # its stops come first, and wait longer for a message
+    elif omission is UntriedKind.WORKING_CONSUMER:  # its stops come first, and wait longer for a message
         removed = (*removed, "--resume-within")
         added = (("--event", KILL_CONSUMER), ("--resume-within", "5m"))
-    elif omission is Omission.LAGGING_FOLLOWERS:
+    elif omission is UntriedKind.LAGGING_FOLLOWERS:
         added = (("--event", LAGGING_FOLLOWERS),)
-    elif omission is Omission.OTHER_CLUSTER:
+    elif omission is UntriedKind.OTHER_CLUSTER:
         words = claims.to_answer_weakly.arguments()
         added = list(zip(words[::2], words[1::2], strict=True))
         removed = (*removed, "--mode", "--set", "--plan")  # those are for the other cluster
-    elif omission in (Omission.WEAK_ANSWERS, Omission.FAULTS_OF_BROKERS):
+    elif omission in (UntriedKind.WEAK_ANSWERS, UntriedKind.FAULTS_OF_BROKERS):
         added = (("--event", DEFAULT),) if "--plan" in given else ()
     else:
         return []

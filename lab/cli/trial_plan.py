@@ -33,7 +33,7 @@ from lab.apps.programs.untried import Obstruction, StatusPlan, TrialScope
 from lab.cli.run_and_judge import tables_to_run
 from lab.errors import PlanError
 from lab.plan.duration import Duration
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.planfile import plan_tables, stands_for_default_plan
 from lab.plan.schedules.faults import fault_schedule
@@ -51,7 +51,7 @@ DEFAULT: Final = "default"
 
 def planned_trial(
     path: Path | None, options: RunOptions, application: Application, event: str | None = None
-) -> tuple[dict[str, Any], Source, TrialScope]:
+) -> tuple[dict[str, Any], ParsedToml, TrialScope]:
     """Return the tables of the plan, their source, and what its faults can expose. The faults of an ``event`` replace
     those of the plan. Raises PlanError and SetupError."""
     if event and options.nemesis:
@@ -103,7 +103,7 @@ def _settings_for_consumers(plan: Plan, application: Application) -> dict[str, s
     return driver_of(plan).settings_for_consumers(plan, members)
 
 
-def _tables_with(remedy: Remedy, options: RunOptions) -> tuple[dict[str, Any], Source]:
+def _tables_with(remedy: Remedy, options: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
     """Return the default plan, without its faults, in the mode and with the settings of a remedy."""
     settings = (*options.settings, *(f"{key}={value}" for key, value in remedy.settings.items()))
     tables, source = tables_to_run(None, replace(options, mode=remedy.topology[MODE], settings=settings))
@@ -116,7 +116,7 @@ def _chooses_brokers(options: RunOptions) -> bool:
     return bool(options.mode) or not all(setting.startswith("load.") for setting in options.settings)
 
 
-def _status_plan(tables: Mapping[str, Any], source: Source, application: Application) -> StatusPlan | None:
+def _status_plan(tables: Mapping[str, Any], source: ParsedToml, application: Application) -> StatusPlan | None:
     """Return the plan that tests only the send status on this cluster; None if that cannot be done there."""
     plan = checked_trial(tables, source, application)[0].plan
     procedure = driver_of(plan).claims(plan).return_procedure
@@ -129,7 +129,7 @@ def _names_users_files(path: Path) -> bool:
     return path.is_dir() or (path.is_file() and path.suffix.lower() != ".toml" and not stands_for_default_plan(path))
 
 
-def _tables_of_files(path: Path, options: RunOptions, topic: str) -> tuple[dict[str, Any], Source]:
+def _tables_of_files(path: Path, options: RunOptions, topic: str) -> tuple[dict[str, Any], ParsedToml]:
     configuration = read_configuration(
         path, system=options.system, version=options.version, settings=options.settings, topic=topic, mode=options.mode
     )

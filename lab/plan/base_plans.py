@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from lab.plan.mistakes import Mistake, Source, refusal
+from lab.plan.mistakes import Mistake, ParsedToml, refusal
 from lab.plan.shipped_plans import SHIPPED, SUFFIX, is_shipped, shipped_plans, shipped_text
 from lab.plan.spellings import as_meant
 from lab.plan.synonyms import did_you_mean, meant_word
@@ -16,7 +16,7 @@ PARTIAL_PLANS: Final = ("drills/common",)
 _KEYS_NOT_INHERITED: Final = ("name", "text")
 
 
-def with_base_plans(source: Source) -> Source:
+def with_base_plans(source: ParsedToml) -> ParsedToml:
     """Return a plan's source with the TOML tables of its base plans merged in; its own values win.
 
     A base must be a plan or a fragment (`PARTIAL_PLANS`) that ships with the lab, so that a plan cannot make the lab

@@ -30,7 +30,7 @@ class Mistake:
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class ParsedToml:
     """The tables of a plan as they were read, and the line of each key and value."""
 
     name: str
@@ -89,7 +89,7 @@ def _touched(place: Place, by: Iterable[Place]) -> bool:
 
 
 def refusal(
-    mistakes: Sequence[Mistake], source: Source, tables: Mapping[str, Any] | None = None, *, ending: bool = False
+    mistakes: Sequence[Mistake], source: ParsedToml, tables: Mapping[str, Any] | None = None, *, ending: bool = False
 ) -> PlanError:
     """Return one PlanError with all mistakes, in the order of the file.
 

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final
 
-from lab.plan.mistakes import SYSTEM, Source, value_at
+from lab.plan.mistakes import SYSTEM, ParsedToml, value_at
 
 FORMER_DEFAULTS: Final[Mapping[str, str]] = {
     "nats": "2.12.1",
@@ -15,7 +15,7 @@ FORMER_DEFAULTS: Final[Mapping[str, str]] = {
 """What brokerlab up to 0.10.0 has run for a plan without a version. Later runs store their release."""
 
 
-def with_release_of_run(source: Source) -> Source:
+def with_release_of_run(source: ParsedToml) -> ParsedToml:
     """Return a plan that a run has stored with the release that ran then, so that a replay tests the same servers.
     Any other plan is returned as it is."""
     tables = source.tables

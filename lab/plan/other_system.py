@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.errors import PlanError
-from lab.plan.mistakes import SYSTEM, Source, value_at
+from lab.plan.mistakes import SYSTEM, ParsedToml, value_at
 from lab.plan.plan import ROCKETMQ
 from lab.plan.plan_from_tables import CUTS
 from lab.plan.settings.assignments import SETTING_TABLES
@@ -18,7 +18,7 @@ ALIKE: Final = {OWN_NODES, ROCKETMQ}
 NAMES_SHOWN: Final = 4
 
 
-def for_system(source: Source, system: str | None) -> Source:
+def for_system(source: ParsedToml, system: str | None) -> ParsedToml:
     """Return the source of a plan that is to run on ``system``: without the version, the expected verdict and the
     shipped description of its own system, and with advice for any mistake. Raises PlanError for a shipped plan with the
     other system's settings. A plan without a version runs on the default release of Apache RocketMQ."""

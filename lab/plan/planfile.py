@@ -8,7 +8,7 @@ import msgspec
 
 from checkers.safe_files import replace_file
 from checkers.text.passwords import has_secret
-from lab.plan.mistakes import SYSTEM, Place, Source, refusal, value_at
+from lab.plan.mistakes import SYSTEM, ParsedToml, Place, refusal, value_at
 from lab.plan.plan import ROCKETMQ, WRITTEN, ClusterTable, Plan, WrittenKeys
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.synonyms import nearest as nearest
@@ -52,11 +52,11 @@ def build_plan(tables: Mapping[str, Any], origin: str) -> Plan:
     "options")."""
     plan, mistakes = plan_from_tables(tables)
     if mistakes:
-        raise refusal(mistakes, Source(origin))
+        raise refusal(mistakes, ParsedToml(origin))
     return plan
 
 
-def with_located_system(plan: Plan, source: Source) -> Plan:
+def with_located_system(plan: Plan, source: ParsedToml) -> Plan:
     """Return the plan with the absolute paths of the files of its system, workload, faults and checks. A path in a
     plan's file is relative to that file, and one from the command line to the current folder."""
     plan = with_located_files(plan, lambda text, place: _folder_of(text, place, source))
@@ -70,7 +70,7 @@ def with_files_in(plan: Plan, folder: Path) -> Plan:
     return _with_workload_in(plan.with_system_in(folder), folder)
 
 
-def _folder_of(path: str, place: Place, source: Source) -> Path:
+def _folder_of(path: str, place: Place, source: ParsedToml) -> Path:
     is_in_file = bool(source.lines) and value_at(source.tables, place) == path
     return Path(source.name).parent if is_in_file else Path()
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from checkers.text.passwords import is_secret
-from lab.plan.mistakes import Mistake, Source
+from lab.plan.mistakes import Mistake, ParsedToml
 from lab.plan.settings.assignments import SETTING_TABLES
 from lab.plan.system_names import ENTRIES, OWN_NODES, SHIPPED_SYSTEMS, system_named
 
@@ -32,7 +32,7 @@ def as_meant(tables: Mapping[str, Any]) -> dict[str, Any]:
     return meant
 
 
-def source_as_meant(source: Source) -> Source:
+def source_as_meant(source: ParsedToml) -> ParsedToml:
     """Return the source of a plan with its tables `as_meant`, and a mistake for each setting that it then has twice."""
     lines = dict(source.lines)
     mistakes = list(source.mistakes)

@@ -10,7 +10,7 @@ from checkers.safe_files import open_regular
 from checkers.text.decoding import REPLACEMENT, ZERO_BYTES, decoded
 from lab.errors import PlanError
 from lab.plan.base_plans import with_base_plans
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.older_releases import with_release_of_run
 from lab.plan.spellings import source_as_meant
 from lab.plan.toml_repairs import OUTSIDE_TEXT, source_of
@@ -19,7 +19,7 @@ PLAN: Final = "plan"
 BYTES_MAX: Final = 1_000_000
 
 
-def read_source(path: Path, what: str = PLAN, folder: Path | None = None) -> Source:
+def read_source(path: Path, what: str = PLAN, folder: Path | None = None) -> ParsedToml:
     """Read a TOML file into tables with their lines. ``what`` is what messages call the file.
 
     With ``folder``, the folder of a run, the file must be inside of it even if links are followed.

@@ -8,7 +8,7 @@ from typing import Final
 
 from checkers.text.passwords import declare_secrets_of_plan, masked_line
 from lab.errors import PlanError
-from lab.plan.mistakes import Mistake, Source, refusal
+from lab.plan.mistakes import Mistake, ParsedToml, refusal
 from lab.plan.toml_positions import lines_of
 
 REPAIRS_MAX: Final = 20
@@ -28,7 +28,7 @@ Repair = tuple[str, str]
 """A repaired line, and the text that explains the mistake."""
 
 
-def source_of(text: str, name: str) -> Source:
+def source_of(text: str, name: str) -> ParsedToml:
     """Read the tables of a TOML text. Raises PlanError with all mistakes if one of them cannot be repaired."""
     slips: dict[int, list[str]] = {}  # by line
     while True:
@@ -40,7 +40,7 @@ def source_of(text: str, name: str) -> Source:
             raise PlanError(f"{name} is not a plan: its values are nested too deeply") from None
         else:
             declare_secrets_of_plan(tables)  # a corrected line is quoted
-            return Source(name, tables, lines_of(text), tuple(_mistakes(slips, text)))
+            return ParsedToml(name, tables, lines_of(text), tuple(_mistakes(slips, text)))
 
 
 def _mistakes(slips: Mapping[int, Sequence[str]], text: str) -> Iterator[Mistake]:
@@ -77,7 +77,7 @@ def _repaired(text: str, toml_error: str, slips: dict[int, list[str]], name: str
     else:  # a line that is not understood is not quoted, since it may have a password
         problem = f"this is not TOML: {problem[0].lower()}{problem[1:]}"
     mistakes = [*_mistakes(slips, text), Mistake(problem, line=number)]
-    raise refusal(mistakes, Source(name), ending=len(mistakes) > 1)
+    raise refusal(mistakes, ParsedToml(name), ending=len(mistakes) > 1)
 
 
 def _typographic(line: str, toml_error: str) -> Repair:

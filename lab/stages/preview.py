@@ -9,7 +9,7 @@ import msgspec
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_plan, masked_tables, masked_text
 from lab.errors import NotSurveyedError, SetupError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.planfile import plan_tables, write_plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule
@@ -25,7 +25,7 @@ from lab.systems import driver_of
 from nemesis.catalogue import parse
 
 
-def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool = False) -> str:
+def checked_preview(tables: Mapping[str, Any], source: ParsedToml, *, as_json: bool = False) -> str:
     """Check a plan's TOML ``tables`` as a run would, and return the text of its preview. Raises PlanError.
 
     If this machine lacks a release or a program that the plan needs, the preview says so.
@@ -44,7 +44,7 @@ class _CheckResult(NamedTuple):
     compose_plan: Plan | None = None  # the plan with the services that the check has found in a compose file
 
 
-def _check_without_starting(tables: Mapping[str, Any], source: Source) -> _CheckResult:
+def _check_without_starting(tables: Mapping[str, Any], source: ParsedToml) -> _CheckResult:
     """Validate a plan's TOML ``tables`` without starting anything. Raises PlanError.
 
     The result has either what this machine lacks (`missing`), or remarks for the user. If the plan uses a docker-

@@ -30,7 +30,7 @@ lazy from nemesis.injectors.operator_injectors import Change
 
 if TYPE_CHECKING:
     from lab.plan.duration import Duration
-    from lab.plan.mistakes import Mistake, Source
+    from lab.plan.mistakes import Mistake, ParsedToml
 
 
 class RefusalLines(NamedTuple):
@@ -80,7 +80,7 @@ class Survey(Protocol):
     """The ability of a driver to learn its nodes by starting them once."""
 
     def __call__(
-        self, plan: Plan, source: Source, tables: Mapping[str, Any], *, may_start: bool
+        self, plan: Plan, source: ParsedToml, tables: Mapping[str, Any], *, may_start: bool
     ) -> tuple[Plan, list[str]]:
         """Return the plan with its nodes, and what the user should see before the start. Raises PlanError and
         SetupError; without ``may_start`` NotSurveyedError if the nodes are not known from an earlier survey."""
@@ -185,7 +185,7 @@ class PlanChecking(Protocol):
         """Return the plan with the nodes, topics and settings that its load needs. This executes nothing."""
         return plan
 
-    def with_roles(self, plan: Plan, source: Source) -> Plan:
+    def with_roles(self, plan: Plan, source: ParsedToml) -> Plan:
         """Return the plan with the roles of the system's nodes. This may execute a system file, and raises nothing."""
         return plan
 

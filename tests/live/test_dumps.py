@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from lab.advice.discovery.reading import read_configuration
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import tables_text
 from lab.stages.checking.checked_plan import check_tables
 from lab.systems.registry import driver_of
@@ -67,7 +67,7 @@ CLUSTERS = {
 
 
 def claims_of(configuration):
-    plan = check_tables(configuration.tables, Source(configuration.name)).plan
+    plan = check_tables(configuration.tables, ParsedToml(configuration.name)).plan
     return msgspec.to_builtins(driver_of(plan).claims(plan))
 
 

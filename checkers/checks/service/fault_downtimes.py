@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
+from checkers.facts.availability.affected_groups import in_service
 from checkers.facts.availability.attribution import began_before, has_taken_effect
-from checkers.facts.availability.extent import in_service
 from checkers.facts.availability.outages import (
     MIN_OUTAGE_NS,
     NOTABLE_NS,

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from checkers.checks.service.fault_downtimes import onset_of, span_seconds
-from checkers.facts.availability.extent import extent_of
+from checkers.facts.availability.affected_groups import extent_of
 from checkers.facts.availability.outages import NOTABLE_NS, Outage
 from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.timeline import Direction

@@ -17,7 +17,7 @@ from checkers.checks.service.fault_downtimes import FaultDowntime, delivery_down
 from checkers.checks.service.listed_outages import distinct_outages, is_notable, outage_json
 from checkers.checks.service.name_server_lag import deregistrations, longest_listing
 from checkers.declarations.check_names import CheckCode
-from checkers.facts.availability.extent import extent_of, groups_down
+from checkers.facts.availability.affected_groups import extent_of, groups_down
 from checkers.facts.availability.outages import NOTABLE_NS, Outage
 from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.timeline import Direction, Timeline

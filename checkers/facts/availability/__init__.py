@@ -8,6 +8,6 @@ owed, and docs/reference/verdict-rules.md states the rules.
 | `outages` | when a timeline was asked and gave nothing |
 | `attribution` | after which injection or healing an outage began |
 | `backlogs` | whether consumers were only busy |
-| `extent` | which groups an outage hit |
+| `affected_groups` | which groups an outage hit |
 | `run_availability` | all timelines and outages of a run |
 """

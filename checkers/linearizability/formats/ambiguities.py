@@ -127,7 +127,7 @@ NIL_READS_NOTE: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Omission:
+class MissingOperation:
     """Something that happened and is not among the operations, so that neither valid nor invalid is certain.
 
     `ignored` is the resolution by which users can say that it does not matter, if there is one.
@@ -176,7 +176,7 @@ class AmbiguousHistory(Protocol):
         """Return where the last result of `operations` allows more than the file does."""
 
     @property
-    def omissions(self) -> Sequence[Omission]:
+    def missing_operations(self) -> Sequence[MissingOperation]:
         """Return what was left out and may have changed the object."""
 
     @property

@@ -11,9 +11,9 @@ from typing import Any, Final, Literal
 import msgspec
 
 from checkers.linearizability.findings import FileAnomaly
-from checkers.linearizability.formats.ambiguities import Omission
+from checkers.linearizability.formats.ambiguities import MissingOperation
+from checkers.linearizability.formats.opened_file import FormatError
 from checkers.linearizability.formats.recording import FAIL, INFO, INVOKE, NUMBER_MAX, OK
-from checkers.linearizability.formats.source import FormatError
 
 UNSET: Final = msgspec.UNSET
 
@@ -111,7 +111,7 @@ class RawHistory:
     notes: list[str] = field(default_factory=list)
     doubts: list[str] = field(default_factory=list)
     """Where the operations allow more than the file does. With a doubt a history is never valid."""
-    omissions: list[Omission] = field(default_factory=list)
+    missing_operations: list[MissingOperation] = field(default_factory=list)
     """What was left out and may have changed the object. With an omission a history is neither valid nor invalid."""
     findings: list[FileAnomaly] = field(default_factory=list)
     """The anomalies in those parts of the file that the calls do not have."""

@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from checkers.linearizability.formats.decimals import DIGITS_MAX, decimal
-from checkers.linearizability.formats.source import FormatError, Source, not_utf8
+from checkers.linearizability.formats.opened_file import FormatError, HistoryFile, not_utf8
 
 _SPACE: Final = re.compile(r"(?:[\s,]+|;[^\n]*\n)+")
 _TOKEN: Final = re.compile(
@@ -215,7 +215,7 @@ def first(text: str) -> tuple[Any, str]:
     return finished[0], text[position:]
 
 
-def _text_pieces(source: Source) -> Iterator[str]:
+def _text_pieces(source: HistoryFile) -> Iterator[str]:
     decoder = codecs.getincrementaldecoder("utf-8")()
     for piece in source.pieces():
         try:
@@ -231,7 +231,7 @@ def _text_pieces(source: Source) -> Iterator[str]:
         raise source.error(source.line, not_utf8(error)) from None
 
 
-def forms(source: Source) -> Iterator[tuple[int, Any]]:
+def forms(source: HistoryFile) -> Iterator[tuple[int, Any]]:
     """Yield (line of its first character, value) for every form, also from a vector around them.
 
     Raises `FormatError` with the line of a mistake. A form larger than the line limit is refused before it is in
@@ -246,7 +246,7 @@ def forms(source: Source) -> Iterator[tuple[int, Any]]:
 class _Forms:
     """Divides a stream of text into forms."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: HistoryFile) -> None:
         self._source = source
         self._nest = _OpenForms(source.limits.depth)
         self._pending: list[str] = []

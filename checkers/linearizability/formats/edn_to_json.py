@@ -7,7 +7,7 @@ import msgspec
 
 from checkers.linearizability.formats.decimals import decimal
 from checkers.linearizability.formats.line_scanner import TO_JSON, TO_OBJECTS
-from checkers.linearizability.formats.source import Source
+from checkers.linearizability.formats.opened_file import HistoryFile
 
 STRINGS_AND_KEYWORDS: Final = 3
 """The flags of a history with both strings and keywords among its values, where `:x` and `"x"` may differ."""
@@ -23,12 +23,12 @@ class Irregular(Exception):
     """The history is not plain, or has a mistake. It has to be read call by call, which describes every mistake."""
 
 
-def as_json_lines(source: Source) -> Source:
+def as_json_lines(source: HistoryFile) -> HistoryFile:
     """Return the history as JSON lines. Reading them raises `Irregular` at the first block that is not plain."""
-    return Source.of(_rewritten(source), str(source.path), source.limits)
+    return HistoryFile.of(_rewritten(source), str(source.path), source.limits)
 
 
-def _rewritten(source: Source) -> Iterator[bytes]:
+def _rewritten(source: HistoryFile) -> Iterator[bytes]:
     if TO_JSON is None or not source.head(1).startswith((b"{", b"#")):
         raise Irregular
     for _, _, block in source.blocks():
@@ -38,7 +38,7 @@ def _rewritten(source: Source) -> Iterator[bytes]:
         yield rewritten
 
 
-def objects(source: Source, *, by_number: bool) -> Iterator[tuple[int, dict[str, Any]]]:
+def objects(source: HistoryFile, *, by_number: bool) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yield (line, event) for maps that stand one on a line, with plain strings for keywords.
 
     `by_number` allows maps whose keys are numbers, which become texts. Raises `Irregular` at the first block that JSON

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 from typing import Any, Final
 
-from checkers.linearizability.formats.ambiguities import Omission
+from checkers.linearizability.formats.ambiguities import MissingOperation
 from checkers.linearizability.formats.calls import RawHistory, value_text
 from checkers.linearizability.formats.etcd_revisions import Answer, answer_of, has_placeholders, revision_anomalies
 
@@ -173,7 +173,9 @@ class _Reader:
         """Count a request or a part of one that has no steps; unless it is known to change no key, it may have."""
         self.left_out[name] += 1
         if name not in SILENT and self.left_out[name] == 1:
-            self.raw_history.omissions.append(Omission(f"{name} of line {line} may change keys, and was left out"))
+            self.raw_history.missing_operations.append(
+                MissingOperation(f"{name} of line {line} may change keys, and was left out")
+            )
 
 
 def _value(value: Any) -> Any:

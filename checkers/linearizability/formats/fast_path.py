@@ -14,18 +14,18 @@ from checkers.linearizability.formats.ambiguities import (
     READS_AMBIGUITIES,
     Ambiguity,
     Interpretation,
-    Omission,
+    MissingOperation,
     failed_cas_ambiguity,
     order_ambiguity,
 )
 from checkers.linearizability.formats.edn_to_json import Irregular
 from checkers.linearizability.formats.fields import SELF_EVIDENT, normalized
 from checkers.linearizability.formats.keys import KEYED, KEYED_MODELS, QUEUES
+from checkers.linearizability.formats.opened_file import HistoryFile
 from checkers.linearizability.formats.queue_calls import says_empty
 from checkers.linearizability.formats.recorded_columns import ENCODED
 from checkers.linearizability.formats.recording import FAIL, INVOKE, OK, Pairs, RecordedOperations, Recording, pair
 from checkers.linearizability.formats.shapes import functions, shape_of
-from checkers.linearizability.formats.source import Source
 from checkers.linearizability.formats.value_columns import Column, Values
 from checkers.linearizability.operations import NULL
 from checkers.linearizability.refusals import NO_CHANGES, is_refusal
@@ -41,7 +41,7 @@ PAIRS: Final = frozenset({"append-log", *KEYED_MODELS})
 _MEMBER: Final = re.compile(rb'[{,]\s*"([^"\\]*)"\s*:')
 
 
-def without_unknown_members(source: Source, ignored: set[str]) -> Source:
+def without_unknown_members(source: HistoryFile, ignored: set[str]) -> HistoryFile:
     """Return a source whose unknown members can be ignored, as none of them can name an object.
 
     Their names are added to `ignored`. Reading raises `Irregular` at the first block with a member that may name an
@@ -59,7 +59,7 @@ def without_unknown_members(source: Source, ignored: set[str]) -> Source:
             ignored.update(unknown_members)
             yield block
 
-    return Source.of(watched(), str(source.path), source.limits)
+    return HistoryFile.of(watched(), str(source.path), source.limits)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -74,7 +74,7 @@ class PlainHistory:
     notes: Sequence[str] = ()
     doubts: Sequence[str] = ()
     findings: Sequence[FileAnomaly] = ()
-    omissions: Sequence[Omission] = ()
+    missing_operations: Sequence[MissingOperation] = ()
     real_time_doubt: str = ""
     _made: dict[tuple[str, bool], RecordedOperations] = field(default_factory=dict, init=False)
 
@@ -89,7 +89,7 @@ class PlainHistory:
 
 
 def read(
-    source: Source, model: str | None, stated: Interpretation, *, from_jepsen: bool, unknown_fields: bool = False
+    source: HistoryFile, model: str | None, stated: Interpretation, *, from_jepsen: bool, unknown_fields: bool = False
 ) -> PlainHistory | None:
     """Read a history; None if its values have to be examined one by one. Raises `FormatError` and `Irregular`.
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from checkers.linearizability.formats.source import Limits, Source, file_pieces
+from checkers.linearizability.formats.opened_file import HistoryFile, Limits, file_pieces
 from checkers.safe_files import is_inside
 
 KEPT: Final = ("history.edn", "history.txt", "jepsen.log", "history.jsonl", "history.json")
@@ -28,16 +28,16 @@ def find_history(folder: Path) -> list[Path]:
     return sorted(path for path in folder.glob(CLIENTS) if path.is_file() and is_inside(path, folder))
 
 
-def open_history(path: Path, limits: Limits) -> Source:
+def open_history(path: Path, limits: Limits) -> HistoryFile:
     """Open a history; `-` is standard input. Raises `FileNotFoundError` for a folder without a history."""
     if str(path) == "-":
-        return Source.open(STDIN, limits)
+        return HistoryFile.open(STDIN, limits)
     if not path.is_dir():
-        return Source.open(path, limits)
+        return HistoryFile.open(path, limits)
     files = find_history(path)
     if not files:
         raise FileNotFoundError(2, f"the folder has no {', '.join(KEPT)} and no {CLIENTS}", str(path))
-    return Source.open(files[0], limits) if len(files) == 1 else Source.of(_joined(files), str(path), limits)
+    return HistoryFile.open(files[0], limits) if len(files) == 1 else HistoryFile.of(_joined(files), str(path), limits)
 
 
 def _joined(files: list[Path]) -> Iterator[bytes]:

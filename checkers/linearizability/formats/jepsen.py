@@ -11,11 +11,11 @@ from checkers.linearizability.formats import edn, edn_to_json
 from checkers.linearizability.formats.calls import UNSET, RawHistory
 from checkers.linearizability.formats.events import read_calls
 from checkers.linearizability.formats.fields import Fields
+from checkers.linearizability.formats.opened_file import HistoryFile
 from checkers.linearizability.formats.recording import FAIL, INFO
-from checkers.linearizability.formats.source import Source
 
 
-def read(source: Source, fields: Fields, *, own: bool = False) -> RawHistory:
+def read(source: HistoryFile, fields: Fields, *, own: bool = False) -> RawHistory:
     """Read a history; `own` is for a user's own model. Raises `FormatError` at the first damaged form."""
     with source:
         source.keep()
@@ -29,7 +29,7 @@ def read(source: Source, fields: Fields, *, own: bool = False) -> RawHistory:
     return raw_history
 
 
-def _maps(source: Source) -> Iterator[tuple[int, dict[Any, Any]]]:
+def _maps(source: HistoryFile) -> Iterator[tuple[int, dict[Any, Any]]]:
     for line, form in edn.forms(source):
         if form.__class__ is not dict:
             raise source.error(line, f"an event is a map like {{:process 0, :type :invoke, …}}, not {str(form)[:60]!r}")

@@ -13,8 +13,8 @@ import msgspec
 from checkers.linearizability.formats.decimals import decimal
 from checkers.linearizability.formats.edn_to_json import Irregular
 from checkers.linearizability.formats.line_scanner import SCAN, Scan
+from checkers.linearizability.formats.opened_file import HistoryFile, not_utf8
 from checkers.linearizability.formats.recording import NEMESIS, NUMBER_MAX, TYPE_NUMBER, Block, Recorder, Recording
-from checkers.linearizability.formats.source import Source, not_utf8
 
 
 class Line(msgspec.Struct, gc=False, forbid_unknown_fields=True):
@@ -47,7 +47,7 @@ _KEY = attrgetter("key")
 FIELDS: Final = ("index", *(field.name for field in msgspec.structs.fields(Line) if field.name != "index"))
 
 
-def read(source: Source, *, unknown_fields: bool = False, scan: Scan | None = SCAN) -> Recording:
+def read(source: HistoryFile, *, unknown_fields: bool = False, scan: Scan | None = SCAN) -> Recording:
     """Read a history. `unknown_fields` ignores members that the format does not have instead of refusing them.
 
     `scan` reads the regular blocks; without it the decoder reads all, with the same result. Raises `FormatError` or
@@ -79,7 +79,7 @@ def _has_index(block: bytes) -> bool:
 
 
 def decode_block[Decoded](
-    source: Source, first: int, count: int, block: bytes, decoder: msgspec.json.Decoder[Decoded]
+    source: HistoryFile, first: int, count: int, block: bytes, decoder: msgspec.json.Decoder[Decoded]
 ) -> tuple[list[Decoded], range | list[int]]:
     """Return the decoded lines of a block and their numbers. Raises `FormatError` at the first damaged line."""
     try:
@@ -90,7 +90,7 @@ def decode_block[Decoded](
 
 
 def _one_by_one[Decoded](
-    source: Source, first: int, block: bytes, decoder: msgspec.json.Decoder[Decoded]
+    source: HistoryFile, first: int, block: bytes, decoder: msgspec.json.Decoder[Decoded]
 ) -> tuple[list[Decoded], list[int]]:
     decoded: list[Decoded] = []
     numbers: list[int] = []

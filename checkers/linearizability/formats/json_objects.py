@@ -8,7 +8,7 @@ import msgspec
 
 from checkers.linearizability.formats.calls import value_text
 from checkers.linearizability.formats.decimals import decimal
-from checkers.linearizability.formats.source import Source, not_utf8
+from checkers.linearizability.formats.opened_file import HistoryFile, not_utf8
 
 Object = dict[str, Any]
 AddProblem = Callable[[int, str], None]
@@ -17,7 +17,7 @@ AddProblem = Callable[[int, str], None]
 CUT: Final = "it was cut short; copy it again"
 
 
-def objects(source: Source, tell: AddProblem) -> Iterator[tuple[int, Object]]:
+def objects(source: HistoryFile, tell: AddProblem) -> Iterator[tuple[int, Object]]:
     """Yield (line, object). Raises `FormatError` where nothing after a mistake can be trusted."""
     head = source.head().lstrip()
     values = _document(source) if head.startswith(b"[") or _is_spread(head) else _lines(source, tell)
@@ -34,7 +34,7 @@ def _is_spread(head: bytes) -> bool:
     return bool(line_end and following.strip()) and line.rstrip().endswith((b"{", b",", b"["))
 
 
-def _lines(source: Source, tell: AddProblem) -> Iterator[tuple[int, Any]]:
+def _lines(source: HistoryFile, tell: AddProblem) -> Iterator[tuple[int, Any]]:
     decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(float_hook=decimal)
     for first, count, block in source.blocks():
         try:
@@ -66,7 +66,7 @@ def _no_json(line: bytes, reason: str, *, last: bool) -> str:
     return f"not JSON ({reason}): each line of this format is one JSON object; --format names another format"
 
 
-def _document(source: Source) -> Iterator[tuple[int, Any]]:
+def _document(source: HistoryFile) -> Iterator[tuple[int, Any]]:
     """Yield the values of arrays, and of objects that are printed over many lines. The whole text is in memory."""
     text = _text(source)
     decoder = json.JSONDecoder(parse_float=decimal, parse_constant=_no_number, object_pairs_hook=_once)
@@ -98,7 +98,7 @@ def _document(source: Source) -> Iterator[tuple[int, Any]]:
         yield from ((line, event) for event in _unwrapped(value))
 
 
-def _text(source: Source) -> str:
+def _text(source: HistoryFile) -> str:
     parts: list[bytes] = []
     held = 0
     for piece in source.pieces():

@@ -35,7 +35,7 @@ from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import SEND_OK, Event, HistoryError
 from checkers.history.files import decode_block
 from checkers.history.meta import MetaError
-from checkers.linearizability.formats.source import Source
+from checkers.linearizability.formats.opened_file import HistoryFile
 from checkers.linearizability.operations import NEVER, NULL, Code, Int, LazyOperations, Operation, Operations, Outcome
 lazy from checkers.linearizability.formats import json_lines
 lazy from checkers.linearizability.formats.kept_locks import expiry_exemptions
@@ -68,7 +68,7 @@ _OUTCOMES: Final[Mapping[int, Outcome]] = {OK: "ok", FAIL: "fail", INFO: "info"}
 
 
 def read(
-    source: Source, model: str | None, *, reader: CompiledReader | None = COMPILED_READER
+    source: HistoryFile, model: str | None, *, reader: CompiledReader | None = COMPILED_READER
 ) -> LabOperations | ModelOperations:
     """Read a history of the lab for one of `MODELS`, or for any model if its workload has no messages.
 
@@ -121,7 +121,7 @@ def _renumbering_text(positions: Int, word: str) -> str:
     return f"Offset 0 stands for the recorded {word} {positions[0]}{gaps}."
 
 
-def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuilder, Sequence[int]]:
+def _events(source: HistoryFile, reader: CompiledReader | None) -> tuple[HistoryBuilder, Sequence[int]]:
     """Return a builder with all events of a file, and the line of each event."""
     builder = HistoryBuilder()
     decoder = msgspec.json.Decoder(Event)

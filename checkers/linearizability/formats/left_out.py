@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.linearizability.formats import transactions
-from checkers.linearizability.formats.ambiguities import Omission, Resolution
+from checkers.linearizability.formats.ambiguities import MissingOperation, Resolution
 from checkers.linearizability.formats.calls import Call
 from checkers.linearizability.formats.recording import FAIL
 
@@ -70,7 +70,7 @@ def _only_reads(call: Call, model: str | None) -> bool:
     return not _READING.isdisjoint(words) and "and" not in words and not _WRITING_SQL.search(str(call.argument))
 
 
-def omissions(skipped: Sequence[Call], model: str | None, *, stated_harmless: bool) -> list[Omission]:
+def missing_operations(skipped: Sequence[Call], model: str | None, *, stated_harmless: bool) -> list[MissingOperation]:
     """Return why the history has no verdict without the skipped calls; nothing if these change nothing.
 
     With `stated_harmless` the user says so of the operations whose meaning is unknown, which for a model of the user's
@@ -78,7 +78,7 @@ def omissions(skipped: Sequence[Call], model: str | None, *, stated_harmless: bo
     """
     possible = [call for call in skipped if call.kind != FAIL]
     if model is not None and (call := next(filter(writes, possible), None)):
-        return [Omission(f"--skip {call.f} leaves out operations that write, as in line {call.line}")]
+        return [MissingOperation(f"--skip {call.f} leaves out operations that write, as in line {call.line}")]
     unknown = next((call for call in possible if writes(call) or not _only_reads(call, model)), None)
     if unknown is None or stated_harmless:
         return []
@@ -86,4 +86,4 @@ def omissions(skipped: Sequence[Call], model: str | None, *, stated_harmless: bo
         f"--skip {unknown.f} leaves out operations that may write, as in line {unknown.line}; if they are operations "
         "of the model, [operations] in a file for --fields gives them its names"
     )
-    return [Omission(text, SKIPPED_HARMLESS)]
+    return [MissingOperation(text, SKIPPED_HARMLESS)]

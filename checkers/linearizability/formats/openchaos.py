@@ -10,8 +10,8 @@ from typing import Any, Final
 
 from checkers.linearizability.formats.calls import UNSET, RawHistory
 from checkers.linearizability.formats.fields import Fields
+from checkers.linearizability.formats.opened_file import HistoryFile
 from checkers.linearizability.formats.recording import FAIL, INFO, INVOKE, OK
-from checkers.linearizability.formats.source import Source
 
 _LINE: Final = re.compile(r"(\d+)\t(\w+)\t(REQUEST|RESPONSE|invoke|return)\t(.*)")
 _RESULT: Final = {"SUCCESS": OK, "FAILURE": FAIL, "UNKNOWN": INFO}
@@ -23,7 +23,7 @@ def is_openchaos(head: str) -> bool:
     return _LINE.match(next(lines, "")) is not None
 
 
-def read(source: Source, _fields: Fields) -> RawHistory:
+def read(source: HistoryFile, _fields: Fields) -> RawHistory:
     """Read a history. Mistakes in single lines are among the problems of the result."""
     raw_history = RawHistory(str(source.path), from_jepsen=True)
     for number, line in source.lines():

@@ -11,8 +11,8 @@ from checkers.linearizability.formats import edn, jepsen
 from checkers.linearizability.formats.calls import RawHistory
 from checkers.linearizability.formats.events import is_nemesis
 from checkers.linearizability.formats.fields import Fields
+from checkers.linearizability.formats.opened_file import HistoryFile
 from checkers.linearizability.formats.recording import NUMBER_MAX, TYPE_NUMBER
-from checkers.linearizability.formats.source import Source
 
 _LOGGED: Final = re.compile(r"(?:\d[\d-]+[ T][\d:.,]+\S*\s+)?(?:TRACE|DEBUG|INFO|WARN|ERROR|FATAL)\s")
 _EVENT: Final = re.compile(
@@ -28,7 +28,7 @@ def is_log(head: str) -> bool:
     return _LOGGED.match(head) is not None or _ORDINARY.search(head) is not None
 
 
-def read(source: Source, fields: Fields) -> RawHistory:
+def read(source: HistoryFile, fields: Fields) -> RawHistory:
     """Read a log. Mistakes in single lines are among the problems of the result."""
     if source.head(1).startswith((b"{", b"[", b";")):
         return jepsen.read(source, fields)

@@ -23,10 +23,10 @@ from checkers.linearizability.formats.calls import RawHistory
 from checkers.linearizability.formats.edn_to_json import Irregular, as_json_lines
 from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.formats.history_files import open_history
+from checkers.linearizability.formats.opened_file import FailedCas, Format, FormatError, HistoryFile, Limits
 from checkers.linearizability.formats.recorded_columns import encode, split_by_key
 from checkers.linearizability.formats.recording import RecordedOperations
 from checkers.linearizability.formats.semantics import Semantics
-from checkers.linearizability.formats.source import FailedCas, Format, FormatError, Limits, Source
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.linearizability.models import TRANSACTIONS
 from checkers.linearizability.operations import Operation, Operations
@@ -105,7 +105,7 @@ def read_operations(path: Path | str, model: str | None, options: Options = Opti
     return read_source(open_history(Path(path), options.limits), model, options)
 
 
-def read_source(source: Source, model: str | None, options: Options = Options()) -> Imported:
+def read_source(source: HistoryFile, model: str | None, options: Options = Options()) -> Imported:
     """Read a history from an open source."""
     kind = options.format or detect(source)
     if kind not in FORMATS:
@@ -132,7 +132,7 @@ def read_source(source: Source, model: str | None, options: Options = Options())
         return imported or _read_calls(source.again(), kind, model, options)
 
 
-def _read_fast(source: Source, kind: Format, model: str | None, options: Options) -> Imported | None:
+def _read_fast(source: HistoryFile, kind: Format, model: str | None, options: Options) -> Imported | None:
     """Read plain lines fast; None if they have to be examined one by one."""
     ignored: set[str] = set()
     ignores_unknown = options.unknown_fields and kind == "jsonl"
@@ -169,9 +169,9 @@ def for_engine(
     return (operations, None, split_by_key(columns, operations)) if operations.keyed else (operations, columns, None)
 
 
-def _read_calls(source: Source, kind: Format, model: str | None, options: Options) -> Imported:
+def _read_calls(source: HistoryFile, kind: Format, model: str | None, options: Options) -> Imported:
     """Read a history of any form, call by call."""
-    readers: dict[str, Callable[[Source, Fields], RawHistory]] = {
+    readers: dict[str, Callable[[HistoryFile, Fields], RawHistory]] = {
         "edn": partial(jepsen.read, own=model is None),
         "porcupine": porcupine.read,
         "openchaos": openchaos.read,
@@ -193,7 +193,7 @@ def _read_calls(source: Source, kind: Format, model: str | None, options: Option
     )
 
 
-def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHistory:
+def _objects(source: HistoryFile, fields: Fields, *, whole_structs: bool) -> RawHistory:
     """Read JSON objects. With `whole_structs` the model takes Go's input and output structs as they are."""
     raw_history = RawHistory(str(source.path))
     is_array = source.head().lstrip().startswith(b"[")
@@ -207,7 +207,7 @@ def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHisto
     return raw_history
 
 
-def _lab(source: Source, model: str | None) -> Imported:
+def _lab(source: HistoryFile, model: str | None) -> Imported:
     lab_operations = lab_history.read(source, model)
     path = str(source.path)
     if not isinstance(lab_operations, lab_history.LabOperations):
@@ -227,7 +227,7 @@ def _lab(source: Source, model: str | None) -> Imported:
     return Imported(path, "lab", list(lab_operations), None, count, notes=notes)
 
 
-def detect(source: Source) -> Format:
+def detect(source: HistoryFile) -> Format:
     """Return the format that the first bytes of a history have. Raises `FormatError` if they fit none."""
     head = source.head()
     start = head.lstrip()

@@ -13,7 +13,7 @@ import numpy as np
 
 from checkers.linearizability.formats.edn_to_json import Irregular
 from checkers.linearizability.formats.line_scanner import Scanned
-from checkers.linearizability.formats.source import FormatError, Source
+from checkers.linearizability.formats.opened_file import FormatError, HistoryFile
 from checkers.linearizability.formats.value_columns import Column, Values
 from checkers.linearizability.operations import NULL, Byte, Int, LazyOperations, Operation
 
@@ -86,7 +86,7 @@ class Recording:
 class Recorder:
     """Collects blocks into a recording."""
 
-    source: Source
+    source: HistoryFile
     events: int = 0
     clock: bool = False
     indexed: bool = True

@@ -23,7 +23,7 @@ from checkers.linearizability.formats.ambiguities import (
     READS_AMBIGUITIES,
     Ambiguity,
     Interpretation,
-    Omission,
+    MissingOperation,
     Resolution,
     assumable,
     delivery_ambiguity,
@@ -72,9 +72,9 @@ class Semantics:
     """Why the file does not tell when some transactions began; empty if it does."""
 
     @property
-    def omissions(self) -> Sequence[Omission]:
+    def missing_operations(self) -> Sequence[MissingOperation]:
         """Return what was left out and may have changed the object."""
-        return self.raw_history.omissions
+        return self.raw_history.missing_operations
 
     def prepare(self, names: Mapping[str, str], skipped: Collection[str]) -> list[Operation]:
         """Do what no ambiguity influences, and return the operations under the usual interpretation.
@@ -130,7 +130,9 @@ class Semantics:
         for f, count in Counter(call.f for call in skipped).items():
             self.raw_history.notes.append(f"{count} × {f} left out by --skip")
         stated_harmless = self.stated.get("skipped") == left_out.SKIPPED_HARMLESS.value
-        self.raw_history.omissions += left_out.omissions(skipped, self.model, stated_harmless=stated_harmless)
+        self.raw_history.missing_operations += left_out.missing_operations(
+            skipped, self.model, stated_harmless=stated_harmless
+        )
 
     def _take_orphans(self, orphans: list[Call]) -> None:
         """Resolve the completions that have no invocation. Such a completion means that lines of the history are
@@ -159,7 +161,7 @@ class Semantics:
             )
             if is_operation and call.kind != FAIL:
                 text = f"line {call.line} completes {call.f} of process {call.process}, which nothing invoked"
-                raw_history.omissions.append(Omission(f"{text}: a line is missing", UNINVOKED_SKIPPED))
+                raw_history.missing_operations.append(MissingOperation(f"{text}: a line is missing", UNINVOKED_SKIPPED))
                 return
 
     def _take_refusals(self) -> None:

@@ -9,8 +9,8 @@ from typing import Any, Final
 import msgspec
 
 from checkers.linearizability.formats.keys import QUEUES
+from checkers.linearizability.formats.opened_file import FailedCas
 from checkers.linearizability.formats.recording import FAIL, INFO, OK, Result, Shape, ShapeError
-from checkers.linearizability.formats.source import FailedCas
 from checkers.linearizability.models import OPERATIONS, STEPS
 
 UNSET: Final = msgspec.UNSET

@@ -15,7 +15,7 @@ from checkers.linearizability.formats import edn, json_objects
 from checkers.linearizability.formats.field_detection import ABSENT, MemberNames
 from checkers.linearizability.formats.fields import Fields
 from checkers.linearizability.formats.history_files import open_history
-from checkers.linearizability.formats.source import Limits, Source
+from checkers.linearizability.formats.opened_file import HistoryFile, Limits
 from checkers.report.history_page.viewer_data import Fault, Moment, faults_of_run
 lazy from checkers.facts.facts import gather
 lazy from checkers.history.builder import load_history
@@ -53,7 +53,7 @@ def _of_run(path: Path) -> list[Fault]:
     return faults_of_run(gather(load_history(path), None))
 
 
-def _marked_lines(source: Source, mark: bytes) -> Iterator[tuple[int, str]]:
+def _marked_lines(source: HistoryFile, mark: bytes) -> Iterator[tuple[int, str]]:
     """Yield the lines that contain a word, with their numbers."""
     for first, _, block in source.blocks():
         if mark in block:
@@ -61,7 +61,7 @@ def _marked_lines(source: Source, mark: bytes) -> Iterator[tuple[int, str]]:
             yield from ((number, line.decode(errors="replace")) for number, line in lines if mark in line)
 
 
-def _events(source: Source, kind: str, fields: Fields) -> Iterator[_Event]:
+def _events(source: HistoryFile, kind: str, fields: Fields) -> Iterator[_Event]:
     if kind == "openchaos":
         for number, line in _marked_lines(source, b"fault\t"):
             marker, name, phase, *_ = (*line.split("\t"), "", "")
@@ -81,7 +81,7 @@ def _events(source: Source, kind: str, fields: Fields) -> Iterator[_Event]:
                 yield _Event(moment, "fault" if f is ABSENT else str(f), detail)
 
 
-def _objects(source: Source, *, is_json: bool) -> Iterator[tuple[int, dict[str, Any]]]:
+def _objects(source: HistoryFile, *, is_json: bool) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yield at least the events that mention the nemesis. Only those lines are parsed if each is one whole event."""
     decode = msgspec.json.decode if is_json else edn.parse
     try:

@@ -22,7 +22,7 @@ from lab.apps.fault_steps.timers import time_limit_for
 from lab.apps.programs.plan_demands import demands_on_programs
 from lab.errors import PlanError
 from lab.plan.aging_table import CHECKPOINT
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.node_values import NO_FAILOVER
 from lab.plan.plan import EMPTY, Drain, Plan
 from lab.plan.plan_from_tables import plan_from_tables
@@ -108,7 +108,7 @@ class Variant:
         self._tables = with_changes(tables, self.changes)
         self._no_consumers = no_consumers
         self._variants_by_changes: dict[tuple[tuple[str, str], ...], Variant] = {}
-        self._source = Source("", tables, origins=origins or {})
+        self._source = ParsedToml("", tables, origins=origins or {})
         self.checked: CheckedPlan = check_tables({"seed": SEED, **self._tables}, self._source)
         refuse_without_messages(self.checked.plan, "an assessment")
         self.claims: Claims = _derive_claims(self.checked)
@@ -227,7 +227,7 @@ class Variant:
         cluster = {key: value for key, value in self._tables.get("cluster", {}).items() if key != "timer_slack"}
         return self._checked_plan("latency", "Load without faults.", (), {}, seed=seed, cluster=cluster)
 
-    def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], Source]:
+    def tables_for_programs(self, name: str, steps: Sequence[Step]) -> tuple[dict[str, Any], ParsedToml]:
         """Return a plan that runs the user's own programs through the faults `steps`, as TOML tables that are not
         checked yet. The second result tells error messages where the settings come from.
 

@@ -22,7 +22,7 @@ from lab.advice.findings.finding import Finding
 from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.advice.grouping import grouped
 from lab.errors import PlanError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.formats.containers import NOWHERE
@@ -170,7 +170,7 @@ def _build_cluster_plan(configuration: Configuration) -> Plan:
     if driver.survey is not None:
         raise PlanError(f"only a start tells the brokers of {configuration.name}; `lab assess` starts its containers")
     has_reader = advisor_of(plan).reader is not None
-    return driver.with_needs(plan) if has_reader else driver.with_roles(plan, Source(configuration.name))
+    return driver.with_needs(plan) if has_reader else driver.with_roles(plan, ParsedToml(configuration.name))
 
 
 def _batch_topics(topics: Mapping[TopicId, Hashable]) -> list[list[TopicId]]:

@@ -13,7 +13,7 @@ from lab.advice.config_parsing.misread_lines import MisreadLine
 from lab.advice.events.exposures import Exposure
 from lab.advice.events.known_defects import defects_json
 from lab.advice.events.user_topic import Subject
-from lab.advice.findings.finding import Extent, Finding, Severity, topics_json
+from lab.advice.findings.finding import AffectedParts, Finding, Severity, topics_json
 from lab.advice.findings.forecast import Forecast
 from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.grouping import grouped
@@ -240,5 +240,5 @@ def _merge_equal_findings(findings: Sequence[Finding]) -> Finding:
         places=tuple(dict.fromkeys(place for finding in findings for place in finding.places)),
         topics=tuple(dict.fromkeys(topic for finding in findings for topic in finding.topics)),
         fixes=tuple(fixes),
-        extent=Extent(affected, first.extent.spared - affected),
+        extent=AffectedParts(affected, first.extent.spared - affected),
     )

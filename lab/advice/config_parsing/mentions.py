@@ -11,7 +11,7 @@ GAP: Final = r"""(?:\\\n|\n(?=[ \t]*(?:- |--|["']|args:))|[^\n;&|]){0,400}?"""
 _VARIABLE_AS_PROGRAM: Final = r"""(?:^|[;&|]|\b(?:do|then|if|exec|sudo) )[ \t@]*"?\$[({]?\w+[)}]?"?(?=[ \t])"""
 
 
-class Extent(Enum):
+class Surroundings(Enum):
     """The text around a match that gives it its meaning."""
 
     COMMAND = auto()  # the script, or in YAML the service, pod or value that holds it
@@ -24,7 +24,7 @@ class Mention(NamedTuple):
     """The patterns are for text in lower case. ``requires`` and ``deciding`` are searched in the whole extent."""
 
     pattern: str
-    extent: Extent
+    extent: Surroundings
     what: str  # a clause for the finding
     requires: str = ANYTHING
     deciding: str = ANYTHING  # found if it creates a topic or gives a deciding value
@@ -35,7 +35,7 @@ class Mention(NamedTuple):
 
 def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
     """Return the mention of a command, or of a resource of Terraform or a task of Ansible that does the same."""
-    return Mention(pattern, Extent.COMMAND, f"a command that {does} is not read", deciding=deciding)
+    return Mention(pattern, Surroundings.COMMAND, f"a command that {does} is not read", deciding=deciding)
 
 
 def removal(pattern: str) -> Mention:
@@ -43,7 +43,7 @@ def removal(pattern: str) -> Mention:
     many repositories have such a tool."""
     what = "a command that deletes data is not judged"
     step = "check that it cannot reach messages that are needed"
-    return Mention(pattern, Extent.COMMAND, what, deciding=NOTHING, next_step=step)
+    return Mention(pattern, Surroundings.COMMAND, what, deciding=NOTHING, next_step=step)
 
 
 def indirect_command(tool: str, changes: str, removals: str) -> Mention:
@@ -52,7 +52,7 @@ def indirect_command(tool: str, changes: str, removals: str) -> Mention:
     return Mention(
         rf"{_VARIABLE_AS_PROGRAM}(?!{GAP}(?:{tool})){GAP}(?:{arguments})"
         rf"|(?:{tool}){GAP}\$\{{?[@*]|^[ \t]*alias \w+=.*(?:{tool})",
-        Extent.COMMAND,
+        Surroundings.COMMAND,
         "a command behind a variable or a function is not read",
         requires=arguments,
         deciding=changes,
@@ -65,7 +65,7 @@ def file_edits(keys: str) -> Mention:
     return Mention(
         rf"\b(?:sed|perl)\b(?=.{{0,300}} -(?:\w?i|-in-place))(?:\\\n|.){{0,400}}?(?:{keys})"
         rf"|\b(?:echo|printf)\b.{{0,200}}?(?:{keys}).{{0,200}}?(?:>(?![&>]| */dev/)|\| *(?:sudo )?tee\b)",
-        Extent.START,
+        Surroundings.START,
         "the settings that a script writes into a server's file are not read",
         cues=("sed", "perl", "echo", "printf"),
     )
@@ -73,12 +73,14 @@ def file_edits(keys: str) -> Mention:
 
 def declaration(pattern: str, noun: str) -> Mention:
     """Return the mention of a topic that Terraform, Ansible or CloudFormation declares."""
-    return Mention(pattern, Extent.COMMAND, f"the declaration of {noun} is not read")
+    return Mention(pattern, Surroundings.COMMAND, f"the declaration of {noun} is not read")
 
 
 def start_options(pattern: str, deciding: str = ANYTHING) -> Mention:
     """Return the mention of options with which a script overrules a server's file."""
-    return Mention(pattern, Extent.START, "the options that a script gives a server are not read", deciding=deciding)
+    return Mention(
+        pattern, Surroundings.START, "the options that a script gives a server are not read", deciding=deciding
+    )
 
 
 def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
@@ -87,7 +89,7 @@ def resources(group: str, unrelated: str, minor: str = NOTHING) -> Mention:
     kind = r"""^[ \t-]*["']?kind["']?: *["']?"""
     return Mention(
         rf"""apiversion["']?: *["']?{group}/""",
-        Extent.RESOURCE,
+        Surroundings.RESOURCE,
         "this resource is not read; check its kind, and that its cluster is among the files",
         requires=rf"\A(?![\s\S]*{kind}(?:{unrelated})\b)",
         deciding=rf"\A(?![\s\S]*{kind}(?:{minor})\b)",
@@ -99,7 +101,7 @@ def weak_setting(keys: str, values: str, *, beside: str) -> Mention:
     the lab does not read. ``beside`` is found in the same document, and tells it from those of other products."""
     return Mention(
         rf"""(?:^[ \t-]*|[{{,] *)["']?(?:{keys})["']?[ \t]*[:=][ \t]*["']?(?:{values})(?![\w.])""",
-        Extent.RESOURCE,
+        Surroundings.RESOURCE,
         "a setting that may lose messages is in a form that the lab does not read",
         requires=beside,
         next_step="describe this topic or client in a form that docs/audit.md lists, in place of this file",
@@ -114,7 +116,7 @@ def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mentio
         Mention(
             r"""^[ \t]+["']?(?:application|bootstrap|producer|consumer|client)[\w.-]*\.(?:ya?ml|properties)["']?:"""
             r"|spring_application_json",
-            Extent.VALUE,
+            Surroundings.VALUE,
             "an application's settings inside of another file are not read",
             requires=rf"{word}|bootstrap\.servers",
             deciding=rf"""(?<![a-z])(?:{keys})\\?["']? *[:=]""",
@@ -122,13 +124,13 @@ def client_settings(word: str, keys: str, cues: tuple[str, ...]) -> tuple[Mentio
         Mention(
             r"(?<![\w{$.-])(?:[\w.-]{0,60}?[._-])??"  # a whole name, and not the placeholder that refers to it
             rf"""(?:{word})(?:[._][\w.-]{{0,60}}?)?[._](?:{keys})["']?[ \t]*(?:[:=]|$|,\s*"?value)""",
-            Extent.VALUE,
+            Surroundings.VALUE,
             "a variable with a client option that affects safety is not read",
             cues=cues,
         ),
         Mention(
             rf"^(?:{word}|micronaut|quarkus|mp|app|application):[ \t]*$",
-            Extent.VALUE,
+            Surroundings.VALUE,
             "clients' settings outside of Spring's own are not read",
             requires=rf"\A(?=[\s\S]*?(?:{word}))[\s\S]*?^[ \t]+(?:[\w.-]+\.)?(?!retries)(?:{keys}):",
             cues=cues,

@@ -9,7 +9,7 @@ from checkers.text.passwords import declare_secrets
 from lab.advice.config_parsing.configuration import Configuration, Location
 from lab.errors import PlanError, SetupError
 from lab.plan.key_overrides import place_in_plan
-from lab.plan.mistakes import OPTIONS, Source
+from lab.plan.mistakes import OPTIONS, ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.settings.assignments import Layer, Origin, Origins, key_of, slots_in
 from lab.plan.settings.declared import Declarations
@@ -57,16 +57,16 @@ def check_against_server(configuration: Configuration) -> Configuration:
     return configuration
 
 
-def mistake_source(configuration: Configuration) -> Source:
-    """Return the `Source` by which messages about mistakes in a configuration name the user's files and lines."""
+def mistake_source(configuration: Configuration) -> ParsedToml:
+    """Return the `ParsedToml` by which messages about mistakes in a configuration name the user's files and lines."""
     tables = as_meant(configuration.tables)
-    return Source(configuration.name, tables, what="files", origins=configuration.value_origins)
+    return ParsedToml(configuration.name, tables, what="files", origins=configuration.value_origins)
 
 
 def default_configuration(empty: Configuration, options: RunOptions, topic: str | None) -> Configuration:
     """Return the configuration of the system's default cluster, with the command-line options applied. ``empty`` is a
     configuration without settings, which supplies the name and the list of files."""
-    return complete_configuration(replace(empty, tables=default_tables(options)), options, Source(OPTIONS), topic)
+    return complete_configuration(replace(empty, tables=default_tables(options)), options, ParsedToml(OPTIONS), topic)
 
 
 def plan_configuration(path: Path, options: RunOptions, topic: str | None) -> Configuration:
@@ -85,7 +85,7 @@ def plan_configuration(path: Path, options: RunOptions, topic: str | None) -> Co
 
 
 def complete_configuration(
-    configuration: Configuration, options: RunOptions, source: Source, topic: str | None
+    configuration: Configuration, options: RunOptions, source: ParsedToml, topic: str | None
 ) -> Configuration:
     """Return the configuration with the command-line options applied, validated, and with sentences about the lab's
     defaults that it relies on. Raises PlanError; ``source`` lets its message name the files and lines of the

@@ -30,7 +30,7 @@ from lab.advice.discovery.user_files import (
 from lab.advice.discovery.users_cluster import UnappliedFiles, UsersCluster
 from lab.advice.discovery.zones import apply_zones_option
 from lab.errors import PlanError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import stands_for_default_plan
 from lab.plan.shipped_plans import find_plan
 from lab.plan.system_names import names_text
@@ -292,7 +292,7 @@ def _read_users_cluster(
     def read(version: str | None) -> Configuration:
         """Read the cluster with this version in place of that of the options."""
         versioned = replace(options, version=version)
-        source = Source(str(cluster.listing.source))
+        source = ParsedToml(str(cluster.listing.source))
         return complete_configuration(cluster.configuration(versioned, topic), versioned, source, None)
 
     if (count := parse_properties(options.settings).get("replicas")) is not None:

@@ -15,7 +15,7 @@ from lab.advice.discovery.listing import Listing, is_compose, is_stream
 from lab.advice.discovery.unjudged.unknown_brokers import UnknownBroker
 from lab.advice.discovery.unread import is_manifest, named_systems, shell_argument
 from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
-from lab.plan.mistakes import Mistake, Source, refusal
+from lab.plan.mistakes import Mistake, ParsedToml, refusal
 
 UNREAD_MAX: Final = 10  # names in the sentence about the files that were not read
 
@@ -48,7 +48,7 @@ def refuse_unloaded(listing: Listing, survey: Survey, clusters: Sequence[FoundCl
         if not (are_deployed and is_development(survey.environments[name]))
     ]
     if lacking:
-        raise refusal(lacking, Source("", what="files"))
+        raise refusal(lacking, ParsedToml("", what="files"))
 
 
 def unrendered_items(listing: Listing) -> Iterator[UnjudgedItem]:

@@ -38,7 +38,7 @@ from lab.advice.discovery.versions import default_release, version_in_names
 from lab.advice.findings.unjudged_item import UnjudgedItem
 from lab.advice.formats import spring
 from lab.errors import PlanError
-from lab.plan.mistakes import Mistake, Source, refusal, without_tokens
+from lab.plan.mistakes import Mistake, ParsedToml, refusal, without_tokens
 from lab.plan.settings.deployment import Deployment, NodeSet
 from lab.plan.settings.formats.text_files import Place, TextFile, places_text
 from lab.stages.checking.options import RunOptions, parse_properties, version_named
@@ -68,7 +68,9 @@ class UnappliedFiles(PlanError):
     def __init__(self, mistakes: Sequence[str], advice: str, causes: Sequence[str] = ()) -> None:
         """Make one message of the ``causes``, which are misread lines, all ``mistakes`` and the ``advice``. Keep each
         mistake without secrets for findings."""
-        super().__init__(str(refusal([*map(Mistake, (*causes, *mistakes))], Source("", what="files", advice=advice))))
+        super().__init__(
+            str(refusal([*map(Mistake, (*causes, *mistakes))], ParsedToml("", what="files", advice=advice)))
+        )
         self.mistakes = [printable(without_tokens(mistake)) for mistake in mistakes]
         self.is_beyond_lab = all(isinstance(mistake, BeyondLab) for mistake in mistakes)
 

@@ -66,7 +66,7 @@ def topics_json(names: Iterable[str]) -> list[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Extent:
+class AffectedParts:
     """The names of the groups, brokers or places for which one finding stands, and of the others of its cluster."""
 
     affected: frozenset[str] = frozenset()
@@ -147,7 +147,7 @@ class Details:
     name: str = ""  # of its known defect in the manual, which --accept takes, too
     role: str = BROKER  # of the nodes that have it
     basis: Basis = Basis.STATED
-    extent: Extent = Extent()  # empty if it is about the cluster as a whole
+    extent: AffectedParts = AffectedParts()  # empty if it is about the cluster as a whole
     location: Location | None = None  # the first of its places
     places: tuple[Place, ...] = ()  # for the screen, which quotes their lines
     cause: str = ""  # findings with the same one have one entry on the screen

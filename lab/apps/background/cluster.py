@@ -52,7 +52,7 @@ from lab.apps.programs.reporter import Reporter
 from lab.apps.programs.unhandled_keys import await_keys_of_test, handling_advice
 from lab.errors import LabError, PlanError, ProgramError
 from lab.hosts.networking.machine_ports import relay_for
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.show import Plain
 from lab.stages.checking.checked_plan import CheckedPlan, check_plan, check_tables
@@ -526,7 +526,7 @@ class Cluster:
 
     def _change_workload(self, workload: str) -> None:
         """Start new nodes for another workload, which may need other settings and another topic. Raises PlanError."""
-        checked = check_tables(tables_with_workload(self._checked.plan, workload), Source("load(…)"))
+        checked = check_tables(tables_with_workload(self._checked.plan, workload), ParsedToml("load(…)"))
         if checked.plan.load == self.plan.load:
             return
         if self._is_used():

@@ -8,7 +8,7 @@ from lab.errors import PlanError
 from lab.plan.client_behaviour import (
     consumers_need_handling,
 )
-from lab.plan.mistakes import SYSTEM, Source, value_at
+from lab.plan.mistakes import SYSTEM, ParsedToml, value_at
 from lab.plan.other_system import with_default_release
 from lab.plan.plan import Plan
 from lab.plan.planfile import tables_to_check
@@ -55,7 +55,7 @@ def tables_of_arguments(
     topics: Sequence[str],
     settings: Mapping[str, Any],
     options: Mapping[str, Any],
-) -> tuple[dict[str, Any], Source]:
+) -> tuple[dict[str, Any], ParsedToml]:
     """Return the plan's tables with the arguments laid over them, and the plan's source, which knows the line of each
     key.
 
@@ -73,7 +73,7 @@ def tables_of_arguments(
     if plan is not None and stands_for_a_plan(Path(plan)):
         options = {**options, "system": str(plan)}
         plan = None
-    source = Source("cluster(…)") if plan is None else read_source(find_plan(Path(plan)))
+    source = ParsedToml("cluster(…)") if plan is None else read_source(find_plan(Path(plan)))
     tables: dict[str, Any] = {
         key: dict(part) if isinstance(part, Mapping) else part for key, part in source.tables.items()
     }

@@ -15,7 +15,7 @@ from lab.apps.background.startup import with_spare_hosts
 from lab.apps.programs.addresses import Addresses, parse_addresses
 from lab.apps.programs.messages import Lost
 from lab.errors import PlanError, SetupError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import DLEDGER
 from lab.stages.checking.checked_plan import check_tables
 from lab.systems.rocketmq.driver import MASTER_SLAVE_KEYS
@@ -195,7 +195,9 @@ class ClusterPool:
         """Stop all idle clusters."""
         self._shrink(0)
 
-    def _start(self, tables: Mapping[str, Any], source: Source, topics: Sequence[str], addresses: Addresses) -> Cluster:
+    def _start(
+        self, tables: Mapping[str, Any], source: ParsedToml, topics: Sequence[str], addresses: Addresses
+    ) -> Cluster:
         try:
             checked = check_tables(tables, source, with_spare_hosts)
             self._shrink(IDLE_MAX - 1)

@@ -23,7 +23,7 @@ from lab.apps.control.request import Failure, Request, decoded_request
 from lab.errors import LabBugError, LabError, SetupError
 from lab.hosts.manifest import start_ticks
 from lab.load.workers.pool import WorkerPool
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.stages.checking.checked_plan import check_tables
@@ -49,7 +49,7 @@ def serve_folder(
     """
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
-    checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
+    checked = check_tables(tables, ParsedToml(str(folder.plan)))  # the file may have been edited
     if not driver_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
     server = Server(TestCluster(checked, folder, may=may), folder, owner, typed=typed)

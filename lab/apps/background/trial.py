@@ -41,7 +41,7 @@ from lab.apps.programs.trial_result import TrialResult as TrialResult
 from lab.apps.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.errors import PlanError, ProgramError, UnprovenError
 from lab.hosts.networking.machine_ports import relay_for
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.topology import has_effect
@@ -77,7 +77,7 @@ def with_probe_topic(plan: Plan) -> Plan:
     return replace(with_topic(plan, PROBE_TOPIC), topic=of_topic, broker=of_options)
 
 
-def checked_trial(tables: Mapping[str, Any], source: Source, application: Application) -> tuple[CheckedPlan, Plan]:
+def checked_trial(tables: Mapping[str, Any], source: ParsedToml, application: Application) -> tuple[CheckedPlan, Plan]:
     """Return the plan of the cluster, whose faults name hosts, and the same plan with its faults as the user has
     written them, which may name programs. Raises PlanError, SetupError."""
 

@@ -9,7 +9,7 @@ from typing import Any
 from checkers.text.formatting import joined
 from lab.batch.comparison.combinations import Combination
 from lab.errors import LabError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import VARY, plan_from_tables
 from lab.plan.planfile import with_located_system
@@ -25,7 +25,7 @@ class Draft:
 
     combination: Combination
     tables: dict[str, Any]
-    source: Source
+    source: ParsedToml
     notes: tuple[str, ...] = ()
 
     @cached_property

@@ -44,7 +44,7 @@ from lab.cli.batches.comparison_run import prepared_execution
 from lab.cli.options.comparison_options import ComparisonOptions
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.hosts.privileges.sudo_user import lab_command
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.planfile import without_consumers
 from lab.plan.schedules.cuts import NamedCut
@@ -181,7 +181,7 @@ def _subject(plan: Plan) -> str:
     return ", ".join([release_text(cluster.system, cluster.version or ""), *mode, *flaws])
 
 
-def _plan_with(cut: NamedCut, tables: Mapping[str, Any], source: Source) -> Plan:
+def _plan_with(cut: NamedCut, tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     """Return the plan of a cell. A shape that the user wrote gets all checks of a run. Raises PlanError."""
     try:
         if not (cut.text or cut.signs):
@@ -192,7 +192,7 @@ def _plan_with(cut: NamedCut, tables: Mapping[str, Any], source: Source) -> Plan
         raise PlanError(f"--cuts {cut.name}: {error}") from None
 
 
-def _with_failover(tables: Mapping[str, Any], source: Source, cluster: Plan, cut: NamedCut, group: str) -> Plan:
+def _with_failover(tables: Mapping[str, Any], source: ParsedToml, cluster: Plan, cut: NamedCut, group: str) -> Plan:
     """Return the plan of the event lag-then-lose-leader for a group, with a cut as the cause of the lag. The leader may
     need the cut's whole length until it acknowledges alone. Raises PlanError."""
     claims = driver_of(cluster).claims(without_consumers(cluster))
@@ -204,7 +204,7 @@ def _with_failover(tables: Mapping[str, Any], source: Source, cluster: Plan, cut
 
 
 def _checked_cluster(
-    tables: Mapping[str, Any], source: Source, *, runs_here: bool
+    tables: Mapping[str, Any], source: ParsedToml, *, runs_here: bool
 ) -> tuple[Plan, Resolved, Demand, list[str]]:
     """Return the plan of a cluster without faults, its settings, what a run of it needs, and what to show before the
     start. Servers may be missing unless it `runs_here`. Raises PlanError and SetupError."""

@@ -33,7 +33,7 @@ from lab.batch.result_file import ResultFile
 from lab.batch.suite import MOST_ADMITTED
 from lab.errors import PlanError, SetupError
 from lab.interrupts import interrupts_ignored
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Nemesis, Plan, names_folder
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import plan_tables, with_routing_kept
@@ -77,7 +77,7 @@ class _Setup:
 
 def run_real_search(
     tables: Mapping[str, Any],
-    source: Source,
+    source: ParsedToml,
     limits: Limits,
     out: Path,
     show: Show,
@@ -166,7 +166,9 @@ def run_real_search(
     return result
 
 
-def _no_failover_lines(tables: Mapping[str, Any], source: Source, envelope: Envelope, command: str) -> tuple[str, ...]:
+def _no_failover_lines(
+    tables: Mapping[str, Any], source: ParsedToml, envelope: Envelope, command: str
+) -> tuple[str, ...]:
     """Return the lines with which a search begins if its settings rule out every failover."""
     if has_failover(envelope):
         return ()
@@ -195,7 +197,7 @@ def _keeps_written_schedule(tables: Mapping[str, Any], show: Show) -> bool:
     return True
 
 
-def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: CrashSeeds) -> _Setup:
+def _written_setup(tables: Mapping[str, Any], source: ParsedToml, file_moments: CrashSeeds) -> _Setup:
     """Return the setup of a search that changes only the seed. Raises PlanError and SetupError."""
     checked = check_tables(tables, source, _with_release)
     base = replace(checked.plan, versions={})
@@ -212,7 +214,7 @@ def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: Cras
 
 def _drawing_setup(
     tables: Mapping[str, Any],
-    source: Source,
+    source: ParsedToml,
     file_moments: CrashSeeds,
     *,
     is_here: bool,

@@ -22,7 +22,7 @@ from lab.batch.smaller_plans import render_faults, render_size
 from lab.cli.run_and_judge import tables_of
 from lab.errors import ExitCode, PlanError, deferred_write_error
 from lab.plan.duration import Duration
-from lab.plan.mistakes import OPTIONS, Source
+from lab.plan.mistakes import OPTIONS, ParsedToml
 from lab.plan.other_system import with_default_release
 from lab.plan.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
 from lab.plan.planfile import stands_for_default_plan, store_plan, write_plan
@@ -96,7 +96,7 @@ class SearchResult:
         return worst_verdict_code(NOT_RUN if verdict == CRASHED else verdict for verdict in self.verdicts)
 
 
-def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str, Any], Source]:
+def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
     """Return the tables of a plan with the options laid over them. Raises PlanError.
 
     Without a plan they have the default cluster of `lab run`, and leave faults and times to the search.
@@ -109,7 +109,7 @@ def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str
     name = Path(overrides.system or ClusterTable().system).stem
     tables = {"name": name if PLAN_NAME.fullmatch(name) else "system"}
     tables |= {key: value for key, value in default_tables(overrides).items() if key in ("name", "cluster")}
-    return apply_options(with_default_release(tables, overrides.system), overrides), Source(OPTIONS)
+    return apply_options(with_default_release(tables, overrides.system), overrides), ParsedToml(OPTIONS)
 
 
 def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: Path) -> SearchResult:

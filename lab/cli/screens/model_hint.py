@@ -6,9 +6,9 @@ from typing import Final
 
 from checkers.linearizability.formats.fields import normalized
 from checkers.linearizability.formats.history_files import open_history
+from checkers.linearizability.formats.opened_file import FormatError
 from checkers.linearizability.formats.read import LIMITS, Options, detect, read_operations
 from checkers.linearizability.formats.shapes import functions, operation_synonyms
-from checkers.linearizability.formats.source import FormatError
 from checkers.linearizability.models import NAMES
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import listed

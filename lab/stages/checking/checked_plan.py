@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan.duration import Duration
-from lab.plan.mistakes import Mistake, Source, independent_mistakes, refusal
+from lab.plan.mistakes import Mistake, ParsedToml, independent_mistakes, refusal
 from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plan.planfile import REQUIRED_BY_CLIENTS, with_located_system
@@ -44,7 +44,7 @@ from lab.version import VERSION, commit
 lazy from lab.stages.checking.adaptive import outside_envelope, with_adaptive_defaults
 lazy from lab.stages.extensions.loading import checked_digests
 
-NOWHERE: Final = Source("")
+NOWHERE: Final = ParsedToml("")
 """The source of plans that a program made. Their mistakes have no file and no line."""
 _CHECKER: Final = object()
 """A key for the constructor of `CheckedPlan`, which only this module has."""
@@ -90,7 +90,7 @@ def check_plan(plan: Plan) -> CheckedPlan:
 
 def check_tables(
     tables: Mapping[str, Any],
-    source: Source,
+    source: ParsedToml,
     prepare: Callable[[Plan], Plan] = lambda plan: plan,
     *,
     may_start: bool = True,
@@ -104,7 +104,7 @@ def check_tables(
     return _checked(prepare(plan), unread, source, tables, may_start=may_start)
 
 
-def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
+def plan_of_tables(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     """Return the plan of these tables, which are those of ``source`` with options laid over them. Raises PlanError with
     all its mistakes.
 
@@ -118,7 +118,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     return plan
 
 
-def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
+def plan_to_show(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     """Return `plan_of_tables` with its roles, and without the values that options have replaced, so that it means the
     same if it is saved. This executes a system file, but needs no server."""
     plan = plan_of_tables(tables, source)
@@ -131,7 +131,7 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
 
 
 def _checked(
-    plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
+    plan: Plan, unread: Sequence[Mistake], source: ParsedToml, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
     driver = driver_of(plan)
     as_written = plan
@@ -169,7 +169,7 @@ def _checked(
 
 
 def refuse_mistakes(
-    plan: Plan, unread: Sequence[Mistake] = (), source: Source = NOWHERE, tables: Mapping[str, Any] | None = None
+    plan: Plan, unread: Sequence[Mistake] = (), source: ParsedToml = NOWHERE, tables: Mapping[str, Any] | None = None
 ) -> Sequence[str]:
     """Return the settings without effect. Raises PlanError with all mistakes, including those in ``unread``, which were
     found while the plan was read.

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from lab.errors import NotSurveyedError, PlanError, SetupError
 from lab.plan.fault_tables import FAILOVER, SERVING
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import MIN_TIME_LIMIT, Drain, Plan
 from lab.stages.checking.checked_plan import plan_of_tables
 from lab.stages.checking.options import RunOptions, apply_options, version_named
@@ -44,7 +44,9 @@ def first_version(plan: Plan, version: str) -> str:
     return first
 
 
-def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given: Mapping[str, Any]) -> dict[str, Any]:
+def with_upgrade(
+    tables: Mapping[str, Any], source: ParsedToml, version: str, given: Mapping[str, Any]
+) -> dict[str, Any]:
     """Return the tables of a plan with the faults of an upgrade to this version. ``given`` are those of them that the
     user has written or chosen by options; default faults, times and load are replaced. Raises PlanError."""
     if given.get("fault") or given.get("nemesis", {}).get("faults"):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from lab.errors import SetupError
 from lab.plan.aging_table import AgingSign, AgingSigns
-from lab.plan.mistakes import Mistake, Source, refusal, value_at
+from lab.plan.mistakes import Mistake, ParsedToml, refusal, value_at
 from lab.plan.plan import BROKER, DIGEST_KEY, HELPER, PLAN_NAME, Plan
 from lab.plan.system_names import ENTRIES
 from lab.systems.driver import RELEASE_TIME_LIMIT, Choices
@@ -58,7 +58,7 @@ class ComposeFileDriver(SystemFileDriver):
         faults = list(COMPOSE_FAULTS if system.can_cut_power() else COMPOSE_FAULTS[:-1])
         return tables | {"time_limit": "80s" if len(faults) == len(COMPOSE_FAULTS) else "60s", "fault": faults}
 
-    def with_roles(self, plan: Plan, source: Source) -> Plan:
+    def with_roles(self, plan: Plan, source: ParsedToml) -> Plan:
         return plan  # the survey finds them
 
     @property
@@ -149,7 +149,9 @@ IMAGE_KEY: Final = "image "
 """In the table [versions], what stands before the name of an image."""
 
 
-def _with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_start: bool) -> tuple[Plan, list[str]]:
+def _with_services(
+    plan: Plan, source: ParsedToml, tables: Mapping[str, Any], *, may_start: bool
+) -> tuple[Plan, list[str]]:
     """Return the plan with the nodes, the digest and the images of its compose file, and what the user should see
     before the start. With ``may_start`` the services are started for a survey if that is needed. The plan must have the
     absolute path of the file. Raises PlanError and SetupError."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from lab.plan.mistakes import Source, value_at
+from lab.plan.mistakes import ParsedToml, value_at
 from lab.plan.plan import Plan
 from lab.plan.settings.assignments import SETTING_TABLES, Layer, Origin, Slot, slots_in
 from lab.plan.settings.resolved import Context, Resolved
@@ -34,7 +34,7 @@ def context_of(plan: Plan, version: str, roles: Mapping[str, int], modes: Sequen
     )
 
 
-def origins_in(source: Source, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
+def origins_in(source: ParsedToml, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
     """Return the origin of each setting in ``tables``, which are those of ``source`` with options laid over them."""
     origins = {}
     for slot in slots_in(tables):

@@ -26,7 +26,7 @@ from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.whole_numbers import with_plain_numbers
 lazy from checkers.declarations.claims import Claims
 lazy from lab.infrastructure import Hosts
-lazy from lab.plan.mistakes import Mistake, Source
+lazy from lab.plan.mistakes import Mistake, ParsedToml
 lazy from lab.plan.settings.assignments import Origins
 lazy from lab.plan.settings.declared import Declarations
 lazy from lab.plan.topology import Topology
@@ -70,7 +70,7 @@ class SystemFileDriver(Driver):
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         return self.system_file(plan).resolved(plan, origins)
 
-    def with_roles(self, plan: Plan, source: Source) -> Plan:
+    def with_roles(self, plan: Plan, source: ParsedToml) -> Plan:
         return with_declared_roles(plan, source)
 
     def knows_nodes(self, plan: Plan) -> bool:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from lab.errors import PlanError, SetupError
 from lab.load.workloads.flaws import ClientFlaw
 from lab.load.workloads.transactions import INPUTS_MAX, MESSAGES, input_count
-from lab.plan.mistakes import SYSTEM, Mistake, Place, Source, value_at
+from lab.plan.mistakes import SYSTEM, Mistake, ParsedToml, Place, value_at
 from lab.plan.plan import DIGEST_KEY, OWN_MONITOR, POP, SYSTEM_FILE_DEFAULTS, Plan
 from lab.plan.planfile import plan_tables, value_text, with_located_system
 from lab.plan.settings.assignments import ROLE_TABLES, key_of, role_and_key, slots_in
@@ -48,7 +48,7 @@ _NEEDS_LEADER: Final = re.compile(rf"\b({'|'.join((Moment.ELECTED, *Lag))})\b")
 _LEADER_OF_ROLE: Final = re.compile(r"([\w-]+)/(?:leader|master)")
 
 
-def with_declared_roles(plan: Plan, source: Source) -> Plan:
+def with_declared_roles(plan: Plan, source: ParsedToml) -> Plan:
     """Execute the plan's system file, and return the plan with the roles and secrets that it declares, so that the plan
     alone tells them. If the file cannot be executed, the plan is returned as it is: a later check says why."""
     try:

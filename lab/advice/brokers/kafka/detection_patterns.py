@@ -6,8 +6,8 @@ from lab.advice.brokers.kafka.scripted_topics import scripted_topics
 from lab.advice.config_parsing.detection_patterns import CHANGED_SETTINGS, DecidingWords, Declaration, DetectionPatterns
 from lab.advice.config_parsing.mentions import (
     GAP,
-    Extent,
     Mention,
+    Surroundings,
     client_settings,
     command,
     declaration,
@@ -28,13 +28,15 @@ _MENTIONS: Final = (
     resources(r"kafka\.strimzi\.io", r"kafka(?:user|connect|connector|bridge|mirrormaker2?|rebalance)|kafka(?=\s)"),
     Mention(
         r"""^[ \t-]*kind: *["']?kafkatopic\b""",
-        Extent.RESOURCE,
+        Surroundings.RESOURCE,
         "the resource of a topic is not read",
         # Inside of another resource, only one with a spec of its own is a topic.
         requires=r"""\A(?![\s\S]*^kind: *["']?customresourcedefinition)(?=[\s\S]*^spec:)"""
         r"""[\s\S]*^(?:kind: *["']?kafkatopic\b| +spec:)""",
     ),
-    Mention(r"apiversion: *\S*kafka\S*/", Extent.RESOURCE, "the resource of a topic is not read", r"^kind: *topic\b"),
+    Mention(
+        r"apiversion: *\S*kafka\S*/", Surroundings.RESOURCE, "the resource of a topic is not read", r"^kind: *topic\b"
+    ),
     command(
         rf"kafka-topics{GAP}--(?:create|alter)|\b(?:rpk|kafkactl|kaf|confluent kafka) (?:topic create|create topic)",
         "creates or changes a topic",
@@ -55,7 +57,7 @@ _MENTIONS: Final = (
     ),
     Mention(
         r'"partitions"\s*:\s*\[\s*\{[^{}]{0,500}"replicas"\s*:\s*\[\s*\d',
-        Extent.RESOURCE,
+        Surroundings.RESOURCE,
         "a reassignment of replicas is not read",
         requires='"topic"',
         deciding=r'"replicas"\s*:\s*\[\s*\d+\s*(?:,\s*\d+\s*)?\]',

@@ -7,8 +7,8 @@ from lab.advice.config_parsing.detection_patterns import DecidingWords, Declarat
 from lab.advice.config_parsing.mentions import (
     GAP,
     NOTHING,
-    Extent,
     Mention,
+    Surroundings,
     client_settings,
     command,
     declaration,
@@ -52,7 +52,7 @@ _MENTIONS: Final = (
     ),
     Mention(
         rf"{_RESET}(?={_THEN_JOINS})",
-        Extent.COMMAND,
+        Surroundings.COMMAND,
         "a node is reset before it joins the cluster, which is harmless on a new node",
         deciding=NOTHING,
         next_step="check that a restart does not repeat it, since it deletes the node's messages",
@@ -63,7 +63,9 @@ _MENTIONS: Final = (
         rf"|\bcurl\b{GAP}delete{GAP}/api/(?:queues|policies|vhosts)/"
     ),
     *client_settings("rabbit(?:mq)?", _CLIENT_KEYS, ("confirm", "ack", "delivery")),
-    Mention(r"cloud(?::\s+|\.)stream[:.]", Extent.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"),
+    Mention(
+        r"cloud(?::\s+|\.)stream[:.]", Surroundings.VALUE, "the clients of Spring Cloud Stream are not read", "rabbit"
+    ),
     weak_setting(r"(?:auto|no)[._-]?ack", "true", beside="rabbit|amqp"),
     weak_setting(r"durable|publisher[._-]?confirms?", "false", beside="rabbit|amqp"),
 )

@@ -14,8 +14,8 @@ from lab.advice.config_parsing.mentions import (
     GAP,
     LOOPBACK,
     NOTHING,
-    Extent,
     Mention,
+    Surroundings,
     command,
     declaration,
     file_edits,
@@ -56,8 +56,8 @@ _MENTIONS: Final = (
     command(rf"mqadmin{GAP}\bupdatesubgroup\b", "changes a consumer group", deciding=NOTHING)._replace(
         next_step=_CHECK_GROUP
     ),
-    Mention(_IDENTITY, Extent.START, "a broker's settings in a script or template are not read"),
-    Mention(_IDENTITY, Extent.RESOURCE, "a broker's settings in a template are not read", r"^[\w -]+: *\{\{"),
+    Mention(_IDENTITY, Surroundings.START, "a broker's settings in a script or template are not read"),
+    Mention(_IDENTITY, Surroundings.RESOURCE, "a broker's settings in a template are not read", r"^[\w -]+: *\{\{"),
     file_edits(
         "flushdisktype|brokerrole|insyncreplicas|transientstorepool|uncleanmaster|allackinsync|filereservedtime"
     ),
@@ -67,14 +67,14 @@ _MENTIONS: Final = (
     declaration(r'resource +"alicloud_(?:ons|rocketmq)_topic"', "a topic")._replace(next_step=_CHECK_TOPIC),
     Mention(
         r"apiversion: *rocketmq\.apache\.org/",
-        Extent.RESOURCE,
+        Surroundings.RESOURCE,
         "the resource of a topic is not read",
         r"^kind: *topic\b",
         next_step=_CHECK_TOPIC,
     ),
     Mention(
         r"^[ \t]*rocketmq:|rocketmq[._](?:producer|(?:pull-|push-)?consumer|bindings)[._]",
-        Extent.VALUE,
+        Surroundings.VALUE,
         "the settings of RocketMQ's clients are not read",
         requires=r"retry|timeout|send[_-]?type|reconsume|consume[_-]?from|message[_-]?model|wait[_-]?store",
         deciding=r"one_?way|wait[_-]?store[\w-]*\W+(?:value\W+)?false|retry[\w-]*\W+(?:value\W+)?0\b",

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.advice.advisors import readers
-from lab.advice.config_parsing.mentions import Extent
+from lab.advice.config_parsing.mentions import Surroundings
 from lab.advice.config_parsing.unwrapping import Form
 from lab.advice.discovery.found import Survey
 from lab.advice.discovery.helm import is_rendered, template_command
@@ -39,7 +39,7 @@ def unjudged_mentions(system: str, listing: Listing, survey: Survey) -> Iterator
         # The checksum also covers the files from which the passage may take its values.
         if file.name in digests_by_file:
             unjudged_item = replace(unjudged_item, digest=digest_of(unjudged_item.digest, digests_by_file[file.name]))
-        elif not file.name.endswith(YAML) and passage.mention.extent in (Extent.COMMAND, Extent.START):
+        elif not file.name.endswith(YAML) and passage.mention.extent in (Surroundings.COMMAND, Surroundings.START):
             unjudged_item = replace(unjudged_item, digest=digest_of(unjudged_item.digest, inputs.digest(file)))
         chart = survey.charts.get(file.name)
         yield _advise_rendering(unjudged_item, listing.source, chart[0]) if chart else unjudged_item
@@ -68,7 +68,7 @@ def _unjudged_passages(system: str, listing: Listing, survey: Survey) -> Iterato
         mentions = [
             mention
             for mention in signs.mentions
-            if not (is_workload and mention.extent is Extent.START)
+            if not (is_workload and mention.extent is Surroundings.START)
             and (is_unread_data or not mention.is_for_unread_data)
         ]
         for passage in find_passages(file, mentions, sorted(judged_lines.get(file.name, ()))):
@@ -123,7 +123,7 @@ def _unjudged_passage(system: str, file: TextFile, passage: Passage, *, is_dumpe
     and resources have done. That does not hold for a client's value, which no dump shows.
     """
     relevance = Relevance.DECIDING if passage.is_deciding else Relevance.MINOR
-    if passage.mention.extent is Extent.VALUE:
+    if passage.mention.extent is Surroundings.VALUE:
         step = "put the clients' settings into a file of their own, with Spring Boot's or the client's own keys"
         command = ""
     else:

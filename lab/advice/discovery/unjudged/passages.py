@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Final
 
-from lab.advice.config_parsing.mentions import Extent, Mention
+from lab.advice.config_parsing.mentions import Mention, Surroundings
 from lab.advice.discovery.listing import YAML
 from lab.advice.discovery.unread import plain_text
 from lab.advice.findings.unjudged_item import digest_of
@@ -51,15 +51,15 @@ class Lines:
             counted_to = match.start()
             yield line, match[0]
 
-    def extent(self, kind: Extent, line: int) -> range:
+    def extent(self, kind: Surroundings, line: int) -> range:
         """Return the range of lines that belong with a match in ``line``. Depending on ``kind``, that is the matched
         key with its value, its YAML document, or the compose service or ConfigMap entry that holds it. Outside of YAML,
         a command or resource gets the whole file."""
-        if kind is Extent.VALUE:
+        if kind is Surroundings.VALUE:
             return self._value_lines(line)
         if not self._is_yaml:
             return range(len(self._plain))
-        starts = self._document_starts if kind is Extent.RESOURCE else self._block_starts
+        starts = self._document_starts if kind is Surroundings.RESOURCE else self._block_starts
         following = bisect_right(starts, line)
         return range(starts[following - 1], starts[following])
 
@@ -118,13 +118,13 @@ def find_passages(file: TextFile, mentions: Sequence[Mention], judged_lines: Seq
         if not mention.cues or any(cue in lines.text for cue in mention.cues)
     }
     commands_per_line = Counter(
-        line for mention in matches if mention.extent is Extent.COMMAND for line, _ in matches[mention]
+        line for mention in matches if mention.extent is Surroundings.COMMAND for line, _ in matches[mention]
     )
     for mention, mention_matches in matches.items():
         seen: set[range] = set()
         for line, text in mention_matches:
             extent = lines.extent(mention.extent, line)
-            if mention.extent is Extent.COMMAND:  # one line may have several
+            if mention.extent is Surroundings.COMMAND:  # one line may have several
                 is_judged = _count_lines_within(range(line, line + 1), judged_lines) >= commands_per_line[line]
             else:
                 is_judged = _count_lines_within(extent, judged_lines) > 0

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from lab.advice.config_parsing.mentions import Extent
+from lab.advice.config_parsing.mentions import Surroundings
 from lab.advice.discovery.helm import CHART
 from lab.advice.discovery.layout import is_document
 from lab.advice.discovery.listing import WRITTEN, YAML
@@ -92,7 +92,7 @@ def _brokers_run_by(file: TextFile) -> Iterator[UnknownBroker]:
     for line, name in names:
         if product := _product_named(name):
             lines_by_product.setdefault(product, []).append(line)
-    extent = Extent.RESOURCE if "apiversion" in lines.text else Extent.COMMAND
+    extent = Surroundings.RESOURCE if "apiversion" in lines.text else Surroundings.COMMAND
     for product, indexes in lines_by_product.items():
         digests = sorted(lines.digest(lines.extent(extent, index)) for index in indexes)
         yield UnknownBroker(product, file.place(indexes[0] + 1), digest_of(*digests))

@@ -15,7 +15,7 @@ from lab.cli.batches.defect_runs.builds import Build
 from lab.cli.run_and_judge import tables_to_run
 from lab.cli.run_commands import run
 from lab.errors import PlanError, SetupError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.planfile import write_plan
 from lab.stages.checking.checked_plan import check_plan, check_tables, plan_of_tables
@@ -96,7 +96,7 @@ def prepared_run(arguments: str, *, saves_cpu: bool, replacement: Replacement | 
     return PreparedRun(arguments, fingerprint, has_timer_slack, replacement)
 
 
-def _tables_of(arguments: str, replacement: Replacement | None) -> tuple[dict[str, Any], Source]:
+def _tables_of(arguments: str, replacement: Replacement | None) -> tuple[dict[str, Any], ParsedToml]:
     """Parse the arguments of `lab run`, and return the TOML tables of the resulting plan and where they come from.
 
     If the plan upgrades its cluster to the defective release, the replacement becomes the target of that upgrade.

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from checkers.linearizability.formats.opened_file import HistoryFile, Limits
 from checkers.linearizability.formats.read import Imported, Options, read_source
-from checkers.linearizability.formats.source import Limits, Source
 from tests.input_files import public_histories
 from tests.porcupine_histories import PUBLIC_RECORDINGS
 
@@ -54,4 +54,4 @@ def imported(
         for start in range(0, len(data), piece):
             yield data[start : start + piece]
 
-    return read_source(Source.of(pieces(), "h", limits), model, Options(**options))
+    return read_source(HistoryFile.of(pieces(), "h", limits), model, Options(**options))

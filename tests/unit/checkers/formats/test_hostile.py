@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
+from checkers.linearizability.formats.opened_file import HistoryFile, Limits
 from checkers.linearizability.formats.read import FormatError, Options, read_operations, read_source
-from checkers.linearizability.formats.source import Limits, Source
 from tests.examples import examples
 from tests.unit.checkers.formats.samples import GOLDEN, history, imported, line
 
@@ -254,7 +254,7 @@ def test_a_line_without_end_is_refused_before_it_is_held(kind: str) -> None:
     tracemalloc.start()
     try:
         with pytest.raises(FormatError, match=r"line 2: this (line|form) is longer than 1 MiB"):
-            read_source(Source.of(endless(), "h", Limits(line=1 << 20)), "register")
+            read_source(HistoryFile.of(endless(), "h", Limits(line=1 << 20)), "register")
         peak = tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()

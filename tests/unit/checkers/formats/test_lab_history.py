@@ -12,7 +12,7 @@ from checkers.api import Decision, History, check
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import Event
 from checkers.linearizability.formats import lab_history, read
-from checkers.linearizability.formats.source import FormatError, Source
+from checkers.linearizability.formats.opened_file import FormatError, HistoryFile
 from tests.examples import examples
 from tests.unit.checkers.files import lines
 from tests.unit.checkers.raft import SimulatedRaftRun, simulate_raft_run
@@ -38,7 +38,7 @@ def said(decision: Decision) -> Any:
 
 def judged(path: Path, model: str, reader: CompiledReader | None) -> Decision:
     """Hold that columns are judged as the objects are that they give."""
-    operations = lab_history.read(Source.open(path), model, reader=reader)
+    operations = lab_history.read(HistoryFile.open(path), model, reader=reader)
     assert [operations[place] for place in range(len(operations))] == list(operations)
     decision = check(History(operations, _parts=operations.parts()), model)
     assert said(decision) == said(check(History(operations[:]), model))
@@ -100,7 +100,7 @@ def test_all_that_can_happen(untrimmed: bool, reader: CompiledReader | None, tmp
     path = written(tmp_path / "history.jsonl", scene(untrimmed=untrimmed))
     for model in MODELS:
         judged(path, model, reader)
-    operations = lab_history.read(Source.open(path), "append-log", reader=reader)
+    operations = lab_history.read(HistoryFile.open(path), "append-log", reader=reader)
     skipped = [op.argument[0] for op in operations if op.f == "read" and op.process == 8 and op.result[1] is None]
     assert skipped == ([0, 1] if untrimmed else [])  # the positions 0 and 2; no message was at the odd ones
 
@@ -163,7 +163,7 @@ def test_what_is_not_of_the_format_is_refused_with_its_line(
     events, line = REFUSED[number]
     path = written(tmp_path / "history.jsonl", events)
     with pytest.raises(FormatError) as refused:
-        lab_history.read(Source.open(path), "append-log", reader=reader)
+        lab_history.read(HistoryFile.open(path), "append-log", reader=reader)
     assert refused.value.line == line
 
 
@@ -183,7 +183,7 @@ def test_lines_are_numbered_as_in_the_file(reader: CompiledReader | None, tmp_pa
     path = written(tmp_path / "history.jsonl", changed(2))
     text = path.read_bytes()
     path.write_bytes(text.rstrip(b"\n").replace(b"\n", b"\n\n", 3))
-    (sent, read) = lab_history.read(Source.open(path), "append-log", reader=reader)
+    (sent, read) = lab_history.read(HistoryFile.open(path), "append-log", reader=reader)
     assert (sent.invoked_line, sent.returned_line, read.invoked_line, read.returned_line) == (5, 7, 8, 9)
 
 

@@ -10,7 +10,7 @@ import pytest
 from checkers.linearizability.formats import json_lines
 from checkers.linearizability.formats.edn_to_json import Irregular
 from checkers.linearizability.formats.line_scanner import SCAN
-from checkers.linearizability.formats.source import FormatError, Source
+from checkers.linearizability.formats.opened_file import FormatError, HistoryFile
 from tests.examples import examples
 from tests.unit.checkers.formats.samples import line
 
@@ -26,7 +26,7 @@ def read(data: bytes, *, scan: bool, piece: int = 1 << 18, unknown_fields: bool 
         for start in range(0, len(data), piece):
             yield data[start : start + piece]
 
-    source = Source.of(pieces(), "h")
+    source = HistoryFile.of(pieces(), "h")
     try:
         recording = json_lines.read(source, unknown_fields=unknown_fields, scan=SCAN if scan else None)
     except (FormatError, Irregular) as error:

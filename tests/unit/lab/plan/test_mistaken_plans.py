@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.plan.mistakes import Mistake, Source, independent_mistakes, refusal
+from lab.plan.mistakes import Mistake, ParsedToml, independent_mistakes, refusal
 
 FOLDER = Path(__file__).parents[3] / "golden" / "plans"
 PLANS = sorted(FOLDER.glob("*.toml"))
@@ -65,7 +65,7 @@ def test_what_follows_from_a_mistake_is_none_of_its_own() -> None:
 
 
 def test_text_of_a_file_cannot_steer_a_terminal() -> None:
-    assert str(refusal([Mistake("a\x1b[2Jb")], Source("p"))) == "p: a\N{REPLACEMENT CHARACTER}[2Jb"
+    assert str(refusal([Mistake("a\x1b[2Jb")], ParsedToml("p"))) == "p: a\N{REPLACEMENT CHARACTER}[2Jb"
 
 
 if __name__ == "__main__":

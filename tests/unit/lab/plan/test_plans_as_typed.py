@@ -11,7 +11,7 @@ from lab.cli.main import main
 from lab.cli.run_and_judge import plan_of
 from lab.errors import PlanError, SetupError
 from lab.plan.duration import Duration
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.system_names import ENTRIES, untested_text
 from lab.plan.topology import controller_parts, topology_of
 from lab.stages.checking.checked_plan import check_tables
@@ -81,7 +81,7 @@ def test_an_unclear_time_is_refused(text):
 
 def test_a_time_without_a_unit_is_told_back():
     tables = {"time_limit": "20s", "load": {"handling": 5}, "fault": [{"kind": "pause:all", "at": "3", "for": "1s"}]}
-    assert check_tables(tables, Source("")).remarks[:2] == (
+    assert check_tables(tables, ParsedToml("")).remarks[:2] == (
         "load.handling = 5 has no unit, and is taken as 5 s",
         "fault 1: at = 3 has no unit, and is taken as 3 s",
     )

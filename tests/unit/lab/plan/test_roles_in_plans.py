@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from lab.cli.main import main
 from lab.cli.run_and_judge import tables_of
 from lab.errors import PlanError
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import plan_tables, write_plan
 from lab.plan.schedules.threads import Kind, threads_of
 from lab.stages.checking.checked_plan import check_tables
@@ -118,7 +118,7 @@ def test_several_partitions_need_a_file_that_has_them(tmp_path):
 @pytest.mark.parametrize("tables", [{"topic": {"a": 1}}, {"cluster": {"roles": {"a": 1}}}])
 def test_rocketmq_refuses_the_keys_of_system_files(tables):
     with pytest.raises(PlanError, match="is for systems with a system file"):
-        check_tables(tables, Source("plan"))
+        check_tables(tables, ParsedToml("plan"))
 
 
 @pytest.mark.parametrize(("changes", "readers"), [({}, 2), ({"partitioned": "positions = False; partitioned"}, 0)])

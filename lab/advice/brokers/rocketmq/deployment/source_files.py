@@ -36,7 +36,7 @@ CONSTANT: Final = re.compile(rf"(?P<constant>\w+)\s*(?::\s*\w+\s*)?:?=\s*{STRING
 
 
 @dataclass(frozen=True, slots=True)
-class Source:
+class ProgramText:
     """The text of a program's file without its comments, with its name in reports."""
 
     name: str
@@ -53,18 +53,20 @@ def clients_in_programs(paths: Mapping[str, Path]) -> Iterator[Client]:
     return clients_in(dict.fromkeys((*setting, *defining)))
 
 
-def _sources_with(mark: re.Pattern[bytes], programs: Mapping[str, Path]) -> list[Source]:
+def _sources_with(mark: re.Pattern[bytes], programs: Mapping[str, Path]) -> list[ProgramText]:
     """Return the programs in which a pattern is found, without their comments."""
     sources = []
     for name, path in programs.items():
         with contextlib.suppress(OSError):
             if path.is_file() and path.stat().st_size <= SOURCE_MAX and mark.search(content := path.read_bytes()):
                 text = decoded_file(content, name, path).text
-                sources.append(Source(name, COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text)))
+                sources.append(
+                    ProgramText(name, COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text))
+                )
     return sources
 
 
-def clients_in(sources: Iterable[Source]) -> Iterator[Client]:
+def clients_in(sources: Iterable[ProgramText]) -> Iterator[Client]:
     """Yield a client for each place that sets its name servers. A constant counts if a client takes it."""
     sources = [*sources]
     constants = {
@@ -87,5 +89,5 @@ def clients_in(sources: Iterable[Source]) -> Iterator[Client]:
                 continue
 
 
-def _place(source: Source, position: int) -> str:
+def _place(source: ProgramText, position: int) -> str:
     return f"{source.name}:{source.text.count(chr(10), 0, position) + 1}"

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster
-from lab.advice.findings.finding import Extent, Finding, Where, joined_places
+from lab.advice.findings.finding import AffectedParts, Finding, Where, joined_places
 from lab.advice.findings.rule import Check, Match, Rule, rules_in
 from lab.advice.grouping import grouped
 from lab.plan.settings.formats.text_files import places_text
@@ -37,7 +37,7 @@ def _merged_matches(check: Check[DeployedCluster], cluster: DeployedCluster) -> 
         affected = frozenset(match.subject or str(match.place) for match in matches)
         subjects = [*dict.fromkeys(match.subject for match in matches)]
         subject = f"each of {', '.join(subjects)}" if subjects[1:] else subjects[0]
-        extent = Extent(affected, names - affected)
+        extent = AffectedParts(affected, names - affected)
         yield replace(_with_subject(pattern, subject), place=_all_places(matches), extent=extent)
 
 

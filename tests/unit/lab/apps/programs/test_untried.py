@@ -19,9 +19,9 @@ from checkers.programs.observations import (
     LastCrash,
     LastKey,
     Moment,
-    Omission,
     Start,
     Stop,
+    UntriedKind,
     Wait,
     WaitEnd,
 )
@@ -67,9 +67,9 @@ def untried(scope, *observations, options=(), flow=FLOW):
         ({"settings": (*SYNC, "slaveTimeout=20000"), "time_limit": "15s"}, True, set()),
         ({"settings": SYNC, "once": ("stored",)}, False, set()),
         ({"settings": SYNC, "failed": "x", "max_failed": 9}, False, set()),
-        ({"settings": (*SYNC, "cluster.promote_as=ASYNC_MASTER")}, False, {Omission.UNSAFE_CLUSTER}),
-        ({"settings": ("brokerRole=ASYNC_MASTER",)}, False, {Omission.OTHER_CLUSTER, Omission.LAGGING_FOLLOWERS}),
-        ({"settings": ("cluster.mode=dledger",)}, False, {Omission.OTHER_CLUSTER}),
+        ({"settings": (*SYNC, "cluster.promote_as=ASYNC_MASTER")}, False, {UntriedKind.UNSAFE_CLUSTER}),
+        ({"settings": ("brokerRole=ASYNC_MASTER",)}, False, {UntriedKind.OTHER_CLUSTER, UntriedKind.LAGGING_FOLLOWERS}),
+        ({"settings": ("cluster.mode=dledger",)}, False, {UntriedKind.OTHER_CLUSTER}),
         ({"once": ("stored",)}, False, set()),
     ],
 )
@@ -79,7 +79,7 @@ def test_a_further_failover_comes_only_where_it_cannot_fail_a_correct_program(ar
         *FURTHER_FAILOVER
     ] * has_further
     found = untried(scope, FIRST, *FURTHER * has_further, *produced("abcdefghij"), CUT)
-    assert set(found) == {Omission.KILL_OF_CONSUMER, *omissions}
+    assert set(found) == {UntriedKind.KILL_OF_CONSUMER, *omissions}
 
 
 @pytest.mark.parametrize(
@@ -102,7 +102,7 @@ def test_the_default_faults_end_with_those_of_the_programs(demands, ids):
 
 
 def test_a_producer_that_was_done_before_its_crash_is_named():
-    assert Omission.SHORT_LIFE in untried(planned()[2], FIRST, *produced("abc"))
+    assert UntriedKind.SHORT_LIFE in untried(planned()[2], FIRST, *produced("abc"))
 
 
 def test_a_trial_with_a_consumer_leaves_nothing_untried():
@@ -119,7 +119,7 @@ def test_a_consumer_must_have_a_message_in_hand_at_one_of_its_stops(moments, kin
     stops = [ConsumerStop(t_ns=ns(6), program="consumer", fault=one, moment=one, took_ns=1) for one in moments]
     run = [flow, FIRST, *stops, *produced("abcde"), *consumed("abcde")]
     scope = planned(consumers=[("true",)], handled="(.+)")[2]
-    command = untried(scope, *run, flow=flow)[Omission.WORKING_CONSUMER]
+    command = untried(scope, *run, flow=flow)[UntriedKind.WORKING_CONSUMER]
     findings = judge_programs(
         recording(*run, command, LastKey(t_ns=ns(21), topic="t", lines=5), reading("abcde"))
     ).findings
@@ -152,13 +152,13 @@ def test_faults_that_were_left_out_for_a_key_that_then_came_leave_a_doubt():
 def test_a_mild_fault_of_brokers_leaves_the_mistakes_of_producers_untried():
     scope = planned(SYNC, event="pause-leader")[2]
     found = untried(scope, FIRST, *produced("abc"), options=[("--topic", "t"), ("--event", "pause-leader")])
-    assert found[Omission.FAULTS_OF_BROKERS].command.endswith("try --topic t -- ./app")
+    assert found[UntriedKind.FAULTS_OF_BROKERS].command.endswith("try --topic t -- ./app")
 
 
 def test_an_asynchronous_pair_is_named_with_the_command_that_provokes_its_loss():
     scope = planned(("brokerRole=ASYNC_MASTER",))[2]
     options = [("--set", "brokerRole=ASYNC_MASTER"), ("--restart", None), ("--once", "stored")]
-    found = untried(scope, FIRST, *produced("abcde"), options=options)[Omission.LAGGING_FOLLOWERS]
+    found = untried(scope, FIRST, *produced("abcde"), options=options)[UntriedKind.LAGGING_FOLLOWERS]
     assert "brokerRole=ASYNC_MASTER" in found.text
     expected = "--set brokerRole=ASYNC_MASTER --restart --event lag-then-lose-leader -- ./app"
     assert shlex.split(found.command)[-7:] == expected.split()
@@ -168,7 +168,7 @@ def test_a_kill_of_the_consumer_leaves_the_mistakes_of_producers_untried():
     scope = planned(event="kill-consumer", consumers=[("true",)], handled="(.+)")[2]
     kill = fault_observation(fault(2, 3, spec="kill:consumer", programs=("consumer",), hit=Hit.CLIENTS))
     flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("consumer",), handle_s=5)
-    assert set(untried(scope, kill, *produced("abc"), *consumed("abc"), flow=flow)) == {Omission.FAULTS_OF_BROKERS}
+    assert set(untried(scope, kill, *produced("abc"), *consumed("abc"), flow=flow)) == {UntriedKind.FAULTS_OF_BROKERS}
 
 
 def test_a_consumer_that_a_plan_has_not_stopped_is_named():
@@ -176,7 +176,7 @@ def test_a_consumer_that_a_plan_has_not_stopped_is_named():
     kill = fault_observation(fault(2, 3, spec="kill:x", programs=("x",), hit=Hit.CLIENTS))
     flow = Flow(t_ns=0, topic="t", producers=("producer",), consumers=("x", "y"), handle_s=5)
     run = [kill, *produced("abc"), *consumed("abc", name="x"), *consumed("abc", name="y")]
-    found = untried(scope, *run, flow=flow, options=[("--event", "kill-leader")])[Omission.KILL_OF_OTHER_CONSUMERS]
+    found = untried(scope, *run, flow=flow, options=[("--event", "kill-leader")])[UntriedKind.KILL_OF_OTHER_CONSUMERS]
     assert (found.text.endswith("stopped y."), found.command.endswith("try --event kill-consumer -- ./app")) == (
         True,
         True,

@@ -9,7 +9,7 @@ from lab.apps.background.cluster import Cluster
 from lab.apps.background.startup import with_spare_hosts
 from lab.errors import LabBugError, PlanError, SetupError
 from lab.hosts.privileges import abilities
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
 from lab.plan.planfile import build_plan
 from lab.stages.checking.checked_plan import CheckedPlan, check_plan, check_tables, refuse_mistakes
@@ -89,8 +89,8 @@ def test_what_a_caller_adds_to_a_plan_is_checked_with_it() -> None:
     """Background clusters add spare nodes to a DLedger group, and the plan's faults may name them."""
     tables = {"cluster": {"mode": "dledger"}, "fault": [{"kind": "partition:[[broker-a-4],[leader]]", "at": "3s"}]}
     with pytest.raises(PlanError, match="unknown target broker-a-4"):
-        check_tables(tables, Source("plan"))
-    assert check_tables(tables, Source("plan"), with_spare_hosts).topology.spares == ("broker-a-3", "broker-a-4")
+        check_tables(tables, ParsedToml("plan"))
+    assert check_tables(tables, ParsedToml("plan"), with_spare_hosts).topology.spares == ("broker-a-3", "broker-a-4")
 
 
 @pytest.mark.parametrize(

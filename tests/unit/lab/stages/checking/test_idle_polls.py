@@ -4,13 +4,13 @@ import tomllib
 
 import pytest
 
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import write_plan
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables
 from lab.stages.preview import checked_preview
 from lab.stages.run_size import run_size
 
-SOURCE = Source("test")
+SOURCE = ParsedToml("test")
 
 
 def checked(**load):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import build_plan, tables_to_check
 from lab.stages.preview import checked_preview
 from lab.systems import driver_of
@@ -42,4 +42,4 @@ def test_an_experiment_keeps_pinned_sends_for_its_later_workloads_and_faults():
 
 
 def test_a_dry_run_shows_the_routing_of_the_run():
-    assert 'routing = "as-java"' in checked_preview(APACHE, Source("the plan"))
+    assert 'routing = "as-java"' in checked_preview(APACHE, ParsedToml("the plan"))

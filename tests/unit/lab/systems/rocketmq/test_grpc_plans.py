@@ -10,7 +10,7 @@ from lab.apps.background.cluster_arguments import tables_of_arguments
 from lab.errors import PlanError, SetupError
 from lab.load.workloads.load_clock import LoadClock
 from lab.load.workloads.values import body_of
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables
 from lab.systems.rocketmq.clients.grpc.consuming import Consuming
@@ -49,11 +49,11 @@ TRANSACTIONS = {"client": "grpc", "workload": "transactions"}
 )
 def test_mistakes(tables, mistake):
     with pytest.raises(PlanError, match=mistake):
-        plan_of_tables(tables, Source("plan"))
+        plan_of_tables(tables, ParsedToml("plan"))
 
 
 def test_a_grpc_load_gets_a_proxy_a_type_and_an_ordered_group():
-    plan = plan_of_tables({"load": {"client": "grpc", "workload": "ordered"}}, Source("plan"))
+    plan = plan_of_tables({"load": {"client": "grpc", "workload": "ordered"}}, ParsedToml("plan"))
     assert topology_of(plan).proxies == ("proxy-1",)
     assert (plan.cluster.topic_types, plan.cluster.ordered_groups) == ({"lab": "FIFO"}, ("readers",))
 
@@ -70,7 +70,7 @@ def test_a_cluster_of_a_test_has_a_proxy_if_the_extra_is_installed(monkeypatch, 
 def test_a_proxy_without_the_extra_is_refused_before_the_start(monkeypatch):
     monkeypatch.setattr(proxy, "is_installed", lambda: False)
     with pytest.raises(SetupError, match=r"pip install '\.\[grpc\]'"):
-        check_tables({"cluster": {"proxies": 1}}, Source("plan"))
+        check_tables({"cluster": {"proxies": 1}}, ParsedToml("plan"))
 
 
 def test_proxies_are_targets_and_no_brokers():

@@ -17,7 +17,7 @@ from lab.load.workloads.final_state import needed_reads
 from lab.load.workloads.load_clock import LoadClock
 from lab.load.workloads.recorded_calls import FinalReads, QueueDrain
 from lab.plan.duration import Duration
-from lab.plan.mistakes import Source
+from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import WORKLOAD_DIGEST_KEY, ClusterTable, Load, Plan
 from lab.plan.schedules.threads import threads_of
 from lab.plan.toml_reader import read_source
@@ -76,7 +76,7 @@ def written(folder, old="", new=""):
 
 
 def checked(**tables):
-    return check_tables({"cluster": {"system": SYSTEM}, **tables}, Source("")).plan
+    return check_tables({"cluster": {"system": SYSTEM}, **tables}, ParsedToml("")).plan
 
 
 def recorded(folder, old="", new="", *, count=4, work=None):

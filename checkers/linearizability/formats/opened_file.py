@@ -55,7 +55,7 @@ def file_pieces(path: Path) -> Iterator[bytes]:
 
 
 @dataclass(slots=True)
-class Source:
+class HistoryFile:
     """A history file that is opened once: its first bytes can be examined before it is read."""
 
     path: Path
@@ -69,12 +69,12 @@ class Source:
     _kept: IO[bytes] | None = None
 
     @classmethod
-    def open(cls, path: Path | str, limits: Limits | None = None) -> Source:
+    def open(cls, path: Path | str, limits: Limits | None = None) -> HistoryFile:
         """Open a file. Reading raises `FormatError` and `OSError`."""
         return cls(Path(path), limits or Limits(), file_pieces(Path(path)), file=True)
 
     @classmethod
-    def of(cls, pieces: Iterator[bytes], name: str, limits: Limits | None = None) -> Source:
+    def of(cls, pieces: Iterator[bytes], name: str, limits: Limits | None = None) -> HistoryFile:
         """Return a source of bytes from elsewhere; `name` stands for the path in messages."""
         return cls(Path(name), limits or Limits(), pieces)
 
@@ -88,17 +88,17 @@ class Source:
         if not self.repeats:
             self._kept = tempfile.SpooledTemporaryFile(max_size=HELD)  # noqa: SIM115 — closed with the source
 
-    def again(self) -> Source:
+    def again(self) -> HistoryFile:
         """Return a source of the same bytes from the beginning. Those of a pipe must have been kept."""
         if self.repeats:
-            return Source.open(self.path, self.limits)
+            return HistoryFile.open(self.path, self.limits)
         kept = self._kept
         assert kept is not None
         kept.seek(0)
         read = iter(lambda: kept.read(compression.PIECE), b"")
-        return Source(self.path, self.limits, chain(read, self._seen, self._pieces))
+        return HistoryFile(self.path, self.limits, chain(read, self._seen, self._pieces))
 
-    def __enter__(self) -> Source:
+    def __enter__(self) -> HistoryFile:
         return self
 
     def __exit__(self, *_error: object) -> None:
