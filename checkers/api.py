@@ -177,7 +177,9 @@ class History:
     def is_ambiguous(self) -> bool:
         """Tell whether the file can be interpreted in several ways, or its operations allow more than it does."""
         file = self._open
-        return file is not None and bool(file.ambiguities or file.doubts or file.real_time_doubt or file.omissions)
+        return file is not None and bool(
+            file.ambiguities or file.doubts or file.real_time_doubt or file.missing_operations
+        )
 
     def for_engine(self, init: Any, *, apart: bool) -> Mapping[Hashable, Operations | Sequence[Operation]]:
         """Return the operations for the engine; if objects are judged `apart`, those of each object by its key.
@@ -233,7 +235,9 @@ class History:
             return unknown_if_vacuous(decision, history.operations, model, null_read)
 
         decision = interpretations.decide_interpretations(self._ambiguities(delivery), decide_interpretation)
-        decision = decision if file is None else interpretations.with_omissions(decision, file.omissions)
+        decision = (
+            decision if file is None else interpretations.with_missing_operations(decision, file.missing_operations)
+        )
         return interpretations.without_failed_operations(decision, self.operations) if defaults else decision
 
     @property

@@ -108,7 +108,7 @@ def without_failed_operations(decision: Decision, operations: Sequence[Operation
     return replace(decision, order=without_failed)
 
 
-def with_omissions(decision: Decision, missing_operations: Sequence[MissingOperation]) -> Decision:
+def with_missing_operations(decision: Decision, missing_operations: Sequence[MissingOperation]) -> Decision:
     """Return an unknown decision if something was left out of the history, which may make it valid or invalid."""
     if not missing_operations:
         return decision

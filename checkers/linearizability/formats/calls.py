@@ -112,7 +112,7 @@ class RawHistory:
     doubts: list[str] = field(default_factory=list)
     """Where the operations allow more than the file does. With a doubt a history is never valid."""
     missing_operations: list[MissingOperation] = field(default_factory=list)
-    """What was left out and may have changed the object. With an omission a history is neither valid nor invalid."""
+    """What was left out and may have changed the object. With any of these a history is neither valid nor invalid."""
     findings: list[FileAnomaly] = field(default_factory=list)
     """The anomalies in those parts of the file that the calls do not have."""
     from_jepsen: bool = False

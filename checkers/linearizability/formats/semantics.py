@@ -126,7 +126,7 @@ class Semantics:
         return self.operations({ambiguity.name: ambiguity.usual_value for ambiguity in self.ambiguities})
 
     def _note_skipped(self, skipped: Sequence[Call]) -> None:
-        """Tell what `--skip` left out. It is meant for operations that change nothing, and others are an omission."""
+        """Tell what `--skip` left out. It is meant for operations that change nothing, and others count as missing."""
         for f, count in Counter(call.f for call in skipped).items():
             self.raw_history.notes.append(f"{count} × {f} left out by --skip")
         stated_harmless = self.stated.get("skipped") == left_out.SKIPPED_HARMLESS.value

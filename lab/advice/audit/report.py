@@ -73,8 +73,8 @@ def audit_text(audit: Audit, source: Path | None = None, *, shows_all: bool = Fa
 
 def entry_paragraphs(entries: Sequence[Entry], style: Style) -> list[list[str]]:
     """Return a paragraph of lines for each entry. The entries about what was not judged share the last paragraph."""
-    unjudged_lines = [line for entry in entries if entry.unjudged_is for line in entry_lines(entry, style)]
-    paragraphs = [list(entry_lines(entry, style)) for entry in entries if not entry.unjudged_is]
+    unjudged_lines = [line for entry in entries if entry.is_unjudged for line in entry_lines(entry, style)]
+    paragraphs = [list(entry_lines(entry, style)) for entry in entries if not entry.is_unjudged]
     return [*paragraphs, unjudged_lines]
 
 
@@ -87,8 +87,8 @@ def audit_document(audit: Audit, *, shows_all: bool = False) -> Iterator[Block]:
     yield Paragraph(summary.cache_sentence(audit, selection))
     cache_errors = [Entry((finding,)) for finding in selection.cache_findings if finding.is_error]
     entries = [*selection.entries, *cache_errors]
-    for title, unjudged_is in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
-        yield Section(title, [findings_table([entry for entry in entries if entry.unjudged_is is unjudged_is])])
+    for title, is_unjudged in (("Findings", False), (NOT_JUDGED.capitalize(), True)):
+        yield Section(title, [findings_table([entry for entry in entries if entry.is_unjudged is is_unjudged])])
     yield from (_forecast_section(audit, group, shows_all=shows_all) for group in _forecast_groups(audit))
     yield from map(Paragraph, _further_groups_sentence(audit))
     yield from map(Paragraph, _closing_sentences(audit, selection, shows_all=shows_all))
@@ -220,7 +220,7 @@ def _client_warning_ids(audit: Audit) -> str:
     Nothing else can be said about such a cluster. Empty for any other cluster."""
     if not audit.has_only_clients:
         return ""
-    warnings = [entry for entry in select_findings(audit).entries if entry.level == "warning" and not entry.unjudged_is]
+    warnings = [entry for entry in select_findings(audit).entries if entry.level == "warning" and not entry.is_unjudged]
     return ", ".join(dict.fromkeys(entry.ids for entry in warnings))
 
 

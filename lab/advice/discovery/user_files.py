@@ -110,7 +110,7 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
         lines = lines_about_unrecognized(source, wanted.system, "lab audit")
         raise NothingToJudge(NoSingleCluster("\n  ".join(map(printable, lines))), unread)
     wider_survey = replace(survey, clusters=[*survey.clusters, *client_only])
-    unjudged_client_onlys = UnjudgedFiles(listing, wider_survey, wanted.system)
+    unjudged_without_servers = UnjudgedFiles(listing, wider_survey, wanted.system)
     clusters = []
     for found_cluster, choice in (described | client_only).items():
         cluster = UsersCluster(
@@ -118,7 +118,7 @@ def find_users_clusters(source: Path, wanted: Choice) -> list[tuple[UsersCluster
             found=found_cluster,
             builds=False,
             wrong_spaces=wrong_spaces,
-            unjudged_items=unjudged_items if found_cluster in described else unjudged_client_onlys,
+            unjudged_items=unjudged_items if found_cluster in described else unjudged_without_servers,
             applications=applications,
             may_have_only_clients=True,
         )

@@ -69,7 +69,7 @@ class Entry:
         return [Entry(tuple(findings), self.fold) for findings in (kept, *split_off)]
 
     @property
-    def unjudged_is(self) -> bool:
+    def is_unjudged(self) -> bool:
         """Whether the entry names something that was not judged."""
         return self.first.counted is Counted.AS_UNJUDGED
 

@@ -35,7 +35,7 @@ class Style:
 
 def entry_lines(entry: Entry, style: Style) -> Iterator[str]:
     """Yield the lines of one entry for a terminal."""
-    return _unjudged_lines(entry, style) if entry.unjudged_is else _finding_lines(entry, style)
+    return _unjudged_lines(entry, style) if entry.is_unjudged else _finding_lines(entry, style)
 
 
 def problem_text(finding: Finding) -> str:

@@ -111,7 +111,7 @@ def hidden_sentences(selection: Selection, defects: str = "") -> Iterator[str]:
 def verdict_sentence(audit: Audit, selection: Selection) -> str:
     """Return the last sentence of an audit, which counts its errors and warnings, also the folded ones, and explains
     the exit code."""
-    levels = Counter(entry.level for entry in selection.entries if not entry.unjudged_is)
+    levels = Counter(entry.level for entry in selection.entries if not entry.is_unjudged)
     levels.update(finding.level for finding in selection.surplus if finding.is_error or not finding.is_undecided)
     shows_warnings = levels["warning"] > 0
     levels["warning"] = sum(

@@ -35,7 +35,7 @@ def add_library_clients(reading: Reading) -> None:
     inventory.weak_topics = [*dict.fromkeys(weak_topics)]
     inventory.clients = _all_clients(reading)
     inventory.declared_topic = next(filter(None, (use.declared_topic for use in uses)), None)
-    inventory.unjudged_items += _unjudged_unread_values(reading)
+    inventory.unjudged_items += _unread_value_items(reading)
     _register_code_files(inventory)
     if uses:
         inventory.guesses.pop(Guess.CLIENT, None)
@@ -84,7 +84,7 @@ def _assumption_sentences(values: Sequence[ClientValue]) -> Iterator[str]:
         yield f"Producers are assumed to wait for the result of each send, and to check it ({places_text(waits, 1)})."
 
 
-def _unjudged_unread_values(reading: Reading) -> Iterator[UnjudgedItem]:
+def _unread_value_items(reading: Reading) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each line of code that gives a known option of a client or a topic a value which
     the lab cannot read. It keeps the audit from passing, unless --set states that value."""
     for use in reading.inventory.libraries:

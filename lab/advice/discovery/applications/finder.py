@@ -14,7 +14,7 @@ from lab.advice.discovery.applications.deployed import deployed_names
 from lab.advice.discovery.applications.modules import Application, Module, Unreadable, find_applications
 from lab.advice.discovery.applications.source_files import SourceFile, is_in_other_language, load_source_file
 from lab.advice.discovery.applications.unjudged import (
-    unjudged_foreign_codes,
+    unjudged_foreign_code,
     unjudged_locked_clients,
     unjudged_unknown_defaults,
     unjudged_unknown_imports,
@@ -61,7 +61,7 @@ class Applications:
             for use, files in self._find_uses(system):
                 result.uses.append(use)
                 result.unjudged_items[use] = [*self._unjudged_code(use, files), *unjudged_unknown_defaults(use)]
-            result.unjudged_items[None] += dict.fromkeys(self._unjudged_unknown_clients(system, result.uses))
+            result.unjudged_items[None] += dict.fromkeys(self._unknown_client_items(system, result.uses))
             self._uses_by_system[system] = result
         return self._uses_by_system[system]
 
@@ -148,7 +148,7 @@ class Applications:
                 digest = digest_of(file.text)
                 yield UnjudgedItem(UnjudgedKind.FILE, file.place(), what, Relevance.MINOR, "correct it", digest=digest)
 
-    def _unjudged_unknown_clients(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[UnjudgedItem]:
+    def _unknown_client_items(self, system: str, uses: Sequence[LibraryUse]) -> Iterator[UnjudgedItem]:
         """Yield a "not judged" record for each client of a system that is not among the known libraries' ``uses``. For
         each application only the best evidence is named: its build file, else an import, else a lock file."""
         signs = readers()[system].signs
@@ -165,7 +165,7 @@ class Applications:
                 if not unjudged_items:
                     unjudged_items = [*unjudged_locked_clients(modules, signs.clients, libraries, used_packages)][:1]
             yield from unjudged_items
-        yield from unjudged_foreign_codes(self._other_language_sources, signs.clients)
+        yield from unjudged_foreign_code(self._other_language_sources, signs.clients)
 
     @cached_property
     def _other_language_sources(self) -> list[SourceFile]:

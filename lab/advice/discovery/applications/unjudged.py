@@ -97,7 +97,7 @@ def unjudged_unknown_imports(
             yield _unjudged_client(place, "this code is not judged, since the lab does not know its client library")
 
 
-def unjudged_foreign_codes(files: Iterable[SourceFile], client_pattern: str) -> Iterator[UnjudgedItem]:
+def unjudged_foreign_code(files: Iterable[SourceFile], client_pattern: str) -> Iterator[UnjudgedItem]:
     """Yield a "not judged" record for each language that the audit does not read, at the first of these files whose
     code has a name like that of a broker's client. An import is not needed: PHP's extensions, for one, have none."""
     reported_languages = set()

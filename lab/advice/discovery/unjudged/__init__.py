@@ -62,7 +62,7 @@ class UnjudgedFiles:
         surveyed = next((other for other in by_cluster if other.is_same(cluster)), None)
         unjudged_items = [
             *(by_cluster[surveyed] if surveyed else ()),
-            *self._unjudged_unknown_brokers(cluster),
+            *self._unknown_broker_items(cluster),
             *self._unjudged_other_systems(cluster),
             *self._unjudged_empty_files(read),
             *self._unjudged_unlisted_manifests(read),
@@ -77,7 +77,7 @@ class UnjudgedFiles:
         by_cluster: dict[FoundCluster, list[UnjudgedItem]] = {cluster: [] for cluster in clusters}
         mentioned = [*unjudged_mentions(system, self._listing, self.survey)]
         mentioning_files = {unjudged_item.place.name for unjudged_item in mentioned}
-        forms = [form for form in self._unjudged_unread_forms(system) if form.place.name not in mentioning_files]
+        forms = [form for form in self._unread_form_items(system) if form.place.name not in mentioning_files]
         variables = dict.fromkeys(unjudged_variables(self._deployed_files(), readers()[system].signs))
         for unjudged_item in (*forms, *mentioned, *variables, *self._unjudged_stray_files(system)):
             name = unjudged_item.place.name
@@ -107,7 +107,7 @@ class UnjudgedFiles:
                 cost="it is judged, but may not be deployed",
             )
 
-    def _unjudged_unread_forms(self, system: str) -> Iterator[UnjudgedItem]:
+    def _unread_form_items(self, system: str) -> Iterator[UnjudgedItem]:
         """Yield a "not judged" record for each chart, template or similar file that describes a system's servers and is
         not read.
 
@@ -126,7 +126,7 @@ class UnjudgedFiles:
         files = [self._files[name] for name in dict.fromkeys((*form.names, *form.parts))]
         return unjudged_form(form, files, self._listing.source, relevance)
 
-    def _unjudged_unknown_brokers(self, cluster: FoundCluster) -> Iterator[UnjudgedItem]:
+    def _unknown_broker_items(self, cluster: FoundCluster) -> Iterator[UnjudgedItem]:
         """Yield a "not judged" record for each broker that the lab does not know, such as Redpanda.
 
         The record keeps the audit from passing only if that broker may be the cluster itself: it serves the same
