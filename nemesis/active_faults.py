@@ -1,7 +1,7 @@
-"""The faults that are active now, as the nemesis intends them. Proofs compare observations with them.
+"""Records which faults should be active now. A fault is verified by comparing observations with this record.
 
-It is kept apart from the injectors on purpose: an injector that silently does nothing would also report that nothing is
-cut.
+It is kept apart from the tools that inject faults on purpose: one that silently does nothing would also report that
+nothing is cut.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Reads a fault as plans write it: splits it into its parts, and lets the declaration of its kind build it. Pure.
+"""Parses a fault's text, such as ``kill:leader,when=elected``, into a checked `FaultSpec`. Pure.
 
 A spec is ``kind:what`` with options behind commas:
 

@@ -1,4 +1,4 @@
-"""The step command: runs an operator's program once, on one of the lab's hosts. Its exit code is the proof."""
+"""The action ``command``: runs an operator's command once on a host of the test cluster, and verifies its exit code."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What a fault does to its targets, and what it needs in order to do that. Pure.
+"""The types by which a kind of fault declares what it does to the nodes that it hits, and what it requires. Pure.
 
 Each kind of fault declares this once, in its `Kind`. Plans, the scheduler and the search ask for effects and never
 for the name of a fault, and the checkers read the effects from the fault's event. So a new fault whose effects

@@ -1,4 +1,4 @@
-"""A fault: its injection, its healing, and the proofs of both.
+"""The interface that every fault implements, and the code that injects one, heals it and verifies both.
 
 Each kind of fault implements ``Fault``. ``FaultRun`` injects and heals one fault and returns a record of each half. It
 never raises: what could not be proven is ``verified: false`` with the reason in the evidence (check faults-proven).

@@ -1,8 +1,7 @@
-"""Planted flaws of the injectors: each makes one injector report what it did not do, and the proofs must notice
-(faults-proven).
+"""Deliberately broken fault injectors, which test that the lab notices a fault that did not happen.
 
-``with_flawed_injectors(world, flaws)`` returns the same world with injectors that do nothing, or half of what they
-report.
+``with_flawed_injectors(world, flaws)`` returns the same cluster interface with injectors that do nothing, or half of
+what they report. The check faults-proven must then fail.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""Notices what may keep a cluster from confirming a step."""
+"""Watches for another fault or a node's exit during an operator's action, which may explain why the action failed."""
 
 import asyncio
 

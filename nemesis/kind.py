@@ -1,4 +1,4 @@
-"""How a kind of fault declares itself: as a `Kind` in the module that carries it out. Pure."""
+"""The type `Kind`, with which each fault's module declares its syntax, options, effects and parser. Pure."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field

@@ -1,4 +1,4 @@
-"""Says a fault in a reader's words, from the phrases that its kind and its target declare. Pure."""
+"""Describes a fault in English for reports: ``kill:leader`` becomes "kill of the leader". Pure."""
 
 import re
 from collections.abc import Sequence

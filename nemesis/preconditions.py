@@ -1,4 +1,4 @@
-"""Finds out whether a fault can hit its target in the present state of a cluster, without touching anything."""
+"""Checks just before a fault that the running cluster has suitable nodes for it, without changing anything."""
 
 import copy
 from collections.abc import Mapping

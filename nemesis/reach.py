@@ -1,4 +1,4 @@
-"""Finds out, without a cluster, whether a fault can hit its target. Pure."""
+"""Checks before a cluster is started that a fault will find suitable nodes among the planned roles. Pure."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Targets of faults: words of the plan, resolved against the roles at the moment of the fault. Pure.
+"""Resolves whom a fault hits, such as ``leader`` in ``kill:leader``, to nodes, by their roles at that time. Pure.
 
 A word is a role (``master``: one of the masters, ``masters``: all of them, likewise ``slave``, ``broker``, ``namesrv``,
 ``proxy``, ``client``, ``producer``, ``consumer``),

@@ -1,4 +1,4 @@
-"""A user's own fault, such as ``stall.py:leader``. Its kind is the name of its file.
+"""Runs a fault that a user has written as a Python file, such as ``stall.py:leader``. Its kind is the file's name.
 
 It is proven if the user's probe sees no effect before the injection, sees one after it, and none after the healing.
 """

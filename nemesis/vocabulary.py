@@ -1,4 +1,4 @@
-"""Finds the kinds of faults by their words, and has the options and moments that all kinds share.
+"""The registry of faults: finds a fault's declaration by its name, such as ``kill``, and has the options of all faults.
 
 Each kind declares itself as a `Kind` in its own module, which is imported when the kind is first asked for. The words
 for targets stand in `target_words`, and those for partitions in `shapes`.

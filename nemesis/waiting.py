@@ -1,4 +1,4 @@
-"""Waiting for the world to show something."""
+"""Polling helpers for faults: wait, with a timeout, until the network, the roles or an election are as expected."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

@@ -1,11 +1,11 @@
-"""The cluster as the nemesis acts on it and observes it: Protocols that a system under test implements.
+"""`World`, the interface through which the nemesis acts on a cluster under test and observes it.
 
 The nemesis knows hosts (each has an address), nodes (programs with a role on a host) and roles. How these are made is
 hidden from it: network namespaces or machines, brokerlab's nodes or RocketMQ's. An injector (``cut``, ``kill`` …) only
-acts and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. Proofs compare the
-observations with the intention that the nemesis keeps (``World.ledger``), so an injector that does nothing is noticed.
+acts and must not judge its own success; the observations (``matrix``, ``port`` …) change nothing. The observations are
+compared with the intention that the nemesis keeps (``World.ledger``), so an injector that does nothing is noticed.
 
-The Protocols of the network and of disks are in ``network_levers`` and ``disk_levers``, and can be imported from here.
+The Protocols of the network and of disks are in `nemesis.injectors`, and can be imported from here.
 """
 
 import random

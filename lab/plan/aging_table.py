@@ -1,4 +1,7 @@
-"""The table [aging] of a plan, and the files by which a system shows that its store has aged."""
+"""The table [aging] of a test plan, which fills the brokers' stores before the first fault.
+
+`AgingSign` names the files by which the lab sees that a broker has rolled its log or written a checkpoint.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

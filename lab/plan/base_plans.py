@@ -1,4 +1,4 @@
-"""The key ``based_on``, by which a plan takes its values from shipped plans and states only what differs."""
+"""Lets a test plan inherit from shipped plans: merges the plans that its key ``based_on`` names into its own TOML."""
 
 import tomllib
 from collections.abc import Mapping

@@ -1,4 +1,7 @@
-"""How the clients of a plan's system consume and commit. Schedules need that before a system's code is loaded."""
+"""Answers questions about a test plan's clients, such as whether its consumers rebalance or it uses transactions.
+
+The load and the faults are scheduled before a broker's driver is imported, so the driver cannot be asked.
+"""
 
 from checkers.declarations.workload_routes import Subscription
 from lab.plan.load_routes import routes_of

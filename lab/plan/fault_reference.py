@@ -1,4 +1,4 @@
-"""The reference of the notation for faults, for the terminal (`lab faults`) and for docs/reference/faults.md."""
+"""Builds the help on how faults are written, with an example each, for `lab faults` and docs/reference/faults.md."""
 
 import re
 import shlex

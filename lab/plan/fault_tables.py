@@ -1,4 +1,4 @@
-"""The tables of a plan that describe its faults: [[fault]] and [nemesis]."""
+"""The types of a test plan's TOML tables [[fault]] (one scheduled fault each) and [nemesis] (random faults)."""
 
 from typing import Annotated, Any, Final
 

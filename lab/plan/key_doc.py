@@ -1,4 +1,4 @@
-"""What all tables of a plan use to declare their keys."""
+"""Attaches a description and an example to a key of a test plan, for the manual, `lab new` and error messages."""
 
 from collections.abc import Sequence
 from typing import Any

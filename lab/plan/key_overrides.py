@@ -1,4 +1,4 @@
-"""Sets a key of a plan by its name with dots, as in ``--set cluster.promote_by=restart``."""
+"""Applies an option such as ``--set cluster.promote_by=restart`` to the parsed TOML of a test plan."""
 
 import tomllib
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Fits the topics and subscriptions that a workload declares to the names and the system of a plan. Pure."""
+"""Works out which topics a run's clients send to and subscribe to, under the names that the brokers know. Pure."""
 
 from collections.abc import Sequence
 from functools import lru_cache

@@ -1,4 +1,4 @@
-"""The table [load] of a plan."""
+"""The type of a test plan's TOML table [load]: how many clients run, what they send and consume, and how fast."""
 
 from typing import Annotated
 

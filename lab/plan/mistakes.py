@@ -1,4 +1,4 @@
-"""Mistakes in a plan. They are collected instead of raised one by one, and reported together, each with its line."""
+"""Collects the errors in a test plan's TOML file, so that all are reported together, each with its line."""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

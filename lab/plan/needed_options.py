@@ -1,4 +1,4 @@
-"""The options of `lab run` that a fault or a workload needs, for the examples of `lab faults` and for refusals."""
+"""Works out which further options `lab run` needs for a fault or a workload, for `lab faults` and error messages."""
 
 import re
 from collections.abc import Mapping

@@ -1,4 +1,7 @@
-"""A plan's cluster.node_values, with which the lab's nodes repeat the mistakes in a user's ids and passwords."""
+"""The plan key cluster.node_values, which says which nodes get equal ids or passwords.
+
+`lab assess` writes it, so that the test cluster repeats such a mistake in a user's files without using their values.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Annotated, Final

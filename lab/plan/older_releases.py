@@ -1,4 +1,4 @@
-"""Gives the plan of a run that brokerlab up to 0.10.0 has stored the release of the servers that ran then."""
+"""For replays: fills in the broker version that a run had used, if brokerlab 0.10.0 or earlier stored its plan."""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Fits a plan to another system than its own, which --system names, or says what to type instead."""
+"""Adapts a test plan to another broker, as in ``lab run PLAN --system kafka``, or says what to type instead."""
 
 from collections.abc import Mapping
 from dataclasses import replace

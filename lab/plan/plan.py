@@ -1,8 +1,7 @@
-"""The plan: the complete description of a run, and the only input of the run. It is immutable, and each value has a
-type and limits.
+"""The types of a test plan, which gives the cluster, load and faults of a run and is the run's only input.
 
-Each table of a plan file is a structure here. Durations have a unit (``"30s"``); rates are operations per second over
-the whole run.
+A plan is immutable, and each value has a type and limits. Each TOML table of a plan file is a structure here. Durations
+have a unit (``"30s"``); rates are operations per second over the whole run.
 """
 
 import os

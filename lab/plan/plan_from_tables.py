@@ -1,4 +1,4 @@
-"""Makes a `Plan` from the tables of a plan file, and collects all mistakes: unknown keys, wrong values, missing keys.
+"""Validates the parsed TOML of a test plan and makes a `Plan`; collects all unknown, missing and wrong keys.
 
 A wrong value is replaced by its default, so that the other values can be checked as well.
 """

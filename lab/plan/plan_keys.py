@@ -1,5 +1,7 @@
-"""Describes each key of a plan: its type, its meaning and its limits. The plan's structures are the source; messages,
-the reference and new plans use the result."""
+"""Lists each key of a test plan with its type, meaning and limits, for error messages, the manual and `lab new`.
+
+The list is derived from the annotations of `Plan`.
+"""
 
 import dataclasses
 from collections.abc import Iterator, Mapping

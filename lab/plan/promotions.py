@@ -1,4 +1,4 @@
-"""Takes an operator's promotions out of a plan, for a cluster that elects its leader."""
+"""Removes the manual failovers (``promote:``) from a test plan, for a cluster that elects its leader."""
 
 import copy
 from collections.abc import Mapping

@@ -1,4 +1,8 @@
-"""The tables [judge], [drain], [monitor], [simulation] and [sites] of a plan."""
+"""The types of five short TOML tables of a test plan.
+
+[judge] adds conditions to the verdict, [drain] limits the time of the final read, [monitor] configures the monitoring
+of the run, [simulation] tunes a simulated run, and [sites] declares availability zones.
+"""
 
 from typing import Annotated, Final
 

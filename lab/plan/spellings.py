@@ -1,4 +1,4 @@
-"""Gives the tables of a plan one spelling for what people write in several ways."""
+"""Normalizes the parsed TOML of a test plan where people write one thing in several ways, such as v2.10 for 2.10."""
 
 import re
 from collections import Counter

@@ -1,4 +1,6 @@
-"""The only list of the systems that come with the lab. `lab.systems.registry` finds their drivers.
+"""The only list of the brokers that brokerlab ships drivers for, and the functions that interpret a value of --system.
+
+`lab.systems.registry` finds their drivers.
 
 It lies here because reading a plan needs the names. Help texts show them too, so it imports nothing of the lab.
 """

@@ -1,4 +1,4 @@
-"""Reads plan files as editors, spreadsheets and people save them."""
+"""Reads a test plan's TOML file with its line numbers, in whichever encoding an editor has saved it."""
 
 import re
 import tomllib

@@ -1,5 +1,7 @@
-"""Parses TOML text, and explains and repairs its common mistakes in memory. So the remaining text can be read, and all
-mistakes are reported at once."""
+"""Parses TOML text, and explains its common syntax errors.
+
+Each error is repaired in memory, so that the remaining text can be read and all errors are reported at once.
+"""
 
 import re
 import tomllib

@@ -1,4 +1,7 @@
-"""The nodes and hosts of a plan, by name. Each node has a host of its own, with the same name. Pure."""
+"""Derives the names of a test cluster's nodes, hosts, replica groups and queues from its plan. Pure.
+
+Each node has a host of its own, with the same name.
+"""
 
 import contextlib
 from collections import Counter

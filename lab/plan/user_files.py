@@ -1,4 +1,4 @@
-"""The files of users' own faults and checks in a plan. Nothing here reads them.
+"""Resolves the paths of the Python files with a user's own faults and checks that a test plan names; reads none.
 
 Users write a path, as in ``faults/stall.py:leader``. It is moved to the plan's key `files`, and ``stall.py:leader``
 stays. So no folder's name is taken for a target or an option, and a fault has the same name in a replay.

@@ -1,4 +1,4 @@
-"""The workloads of messages: how one declares itself, the declarations, and finding one by its name.
+"""The catalogue of messaging workloads (`lab run --workload`): what each one's clients do and need, and its checks.
 
 The rest of the lab reads the fields of a `Workload`, and never compares its name. Plans and help texts need them, so
 this module imports nothing else of the lab. `lab.load.workloads` carries them out.

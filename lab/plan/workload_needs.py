@@ -1,4 +1,4 @@
-"""Refuses a plan whose load needs more than its clients can do."""
+"""Rejects a test plan whose workload needs a feature, such as transactions, that the broker's client does not have."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,4 +1,7 @@
-"""Holds open connections of the simulated TCP. Implements ``nemesis.injectors.network_injectors.HeldConnections``."""
+"""Simulates the fault ``hold``: open TCP connections deliver nothing for a time, while new ones work.
+
+Implements ``nemesis.injectors.network_injectors.HeldConnections``.
+"""
 
 import asyncio
 from collections.abc import Callable

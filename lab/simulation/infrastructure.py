@@ -1,4 +1,4 @@
-"""What a run stands on when it is simulated (see `lab.infrastructure`)."""
+"""Assembles the simulated hosts, processes, network, disks and clients into the `lab.infrastructure` of one run."""
 
 import logging
 from collections.abc import Callable, Coroutine, Mapping

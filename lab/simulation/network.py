@@ -1,7 +1,7 @@
-"""The simulated hosts and the network between them: addresses, cuts, impaired links and network interfaces.
+"""The simulated network between hosts: addresses, partitions, slow or lossy links, and network interfaces.
 
-`SimulatedNetwork.transit_s` decides the fate of every packet. Both TCP and the probes of the nemesis use it, so a proof
-measures what the nodes experience.
+`SimulatedNetwork.transit_s` decides whether and when each packet arrives. Both TCP and the probes of the nemesis use
+it, so the probes measure what the nodes experience.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""TCP as programs on the lab's Linux hosts see it, and the event loop of a process that has sockets.
+"""Simulates TCP as programs on Linux see it, with an asyncio event loop that offers these sockets.
 
 What decides verdicts is modelled: order, retransmission with back-off, the stall of a connection whose acknowledgements
 are lost, resets, and that the kernel goes on for a paused or killed process. Congestion control is not.

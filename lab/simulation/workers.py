@@ -1,4 +1,4 @@
-"""The client workers of a simulated run: the same `Worker`, in an event loop instead of a forked process."""
+"""Runs the clients of a simulation: the `Worker` of real runs, in an event loop instead of a forked process."""
 
 from collections import deque
 from collections.abc import Callable, Sequence

@@ -1,1 +1,1 @@
-"""Steps that change the load: deployments of consumers, and idle producers."""
+"""Faults and actions that hit clients instead of servers: redeployed consumers, idle producers, a lost database."""

@@ -1,4 +1,4 @@
-"""The step deploy: consumers stop cleanly, are added, are removed, or are restarted one after the other."""
+"""The action ``deploy``: consumers stop cleanly, are added, are removed, or are restarted one after the other."""
 
 from collections.abc import Sequence
 from dataclasses import replace

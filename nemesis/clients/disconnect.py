@@ -1,4 +1,4 @@
-"""The fault ``disconnect``: users' programs lose the ports of this machine that they reach, such as a database's."""
+"""The fault ``disconnect``: a user's application loses its connections to a local service, such as its database."""
 
 from typing import Final
 

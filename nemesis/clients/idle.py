@@ -1,4 +1,4 @@
-"""The step idle: the lab's producers send nothing for a while."""
+"""The action ``idle``: the lab's producers send nothing for a while."""
 
 from typing import Final
 

@@ -1,1 +1,1 @@
-"""The Protocols of `nemesis.world` through which faults act on a cluster and observe it, and their values."""
+"""The interfaces (Protocols) through which faults act on a cluster and observe it. `nemesis.world` bundles them."""

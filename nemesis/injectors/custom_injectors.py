@@ -1,7 +1,4 @@
-"""The injectors that run what a user has written: commands, and the code of faults.
-
-An operator's command and its result, and the injector that runs it.
-"""
+"""The interfaces through which the nemesis runs what a user has written: an operator's commands, and custom faults."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""The nodes' disks as the nemesis acts on them and observes them: Protocols of the `World`, and what they measure."""
+"""The interfaces through which the nemesis makes a disk lose power, fail or corrupt data, and measures the effect."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,5 +1,4 @@
-"""Impairments of a link between two hosts (delay, loss, rate …), and whether probes that crossed the link show them.
-Pure."""
+"""Describes a degraded network link (delay, loss, rate …), and decides whether probe packets show that degradation."""
 
 import math
 from collections.abc import Iterable, Iterator, Sequence

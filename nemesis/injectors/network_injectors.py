@@ -1,4 +1,4 @@
-"""The network as the nemesis acts on it and observes it: Protocols of the `World`, and what they measure."""
+"""The interfaces through which the nemesis cuts or degrades the network, and measures which hosts reach each other."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,6 +1,6 @@
-"""The injectors of an operator's planned steps: restarts, deployments of consumers, and changes of topics.
+"""The interfaces through which the nemesis does an operator's work: restarts, consumer deployments and topic changes.
 
-What a planned restart needs of a cluster beyond its processes: other versions and settings, and its health.
+A planned restart needs more of a cluster than its processes: other versions and settings, and its health.
 """
 
 import asyncio

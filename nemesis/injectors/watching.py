@@ -1,4 +1,4 @@
-"""The states of nodes that a fault can wait for, and the Protocols by which a system under test reports them."""
+"""The interfaces by which a cluster reports what a fault can wait for, such as an election or a lagging replica."""
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The partition that lists single links, such as ``links:leader>follower-a+follower-a<>follower-b``. Pure."""
+"""Resolves a partition that lists single links, such as ``links:leader>follower-a``, to pairs of hosts. Pure."""
 
 import random
 import re

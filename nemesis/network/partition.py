@@ -1,4 +1,4 @@
-"""Partitions: a shape over the hosts, cut at once, proven by the whole reachability matrix."""
+"""The fault ``partition:``: cuts the links between hosts at once, and verifies it by probing every pair of hosts."""
 
 import contextlib
 import random

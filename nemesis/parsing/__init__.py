@@ -1,1 +1,1 @@
-"""Reads the parts of a fault's text, for `nemesis.catalogue` and for the kinds of faults."""
+"""Parses the parts of a fault's text, such as ``partition:halves,clients=split``, for `nemesis.catalogue`."""

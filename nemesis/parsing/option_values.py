@@ -1,4 +1,4 @@
-"""Reads the values that the options of several faults have, and words the mistakes in them. Pure."""
+"""Parses option values that several faults share, such as ``after=200ms``, and builds their error messages. Pure."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What the `parse` function of a kind of fault gets and returns: a `Request` and a `FaultSpec`. Pure."""
+"""The input and output of each fault's parser: `Request`, the fault's text in parts, and the checked `FaultSpec`."""
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

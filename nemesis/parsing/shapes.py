@@ -1,4 +1,4 @@
-"""The shapes of partitions, and the sides on which clients and name servers may stand, with their words. Pure."""
+"""The keywords of ``partition:``: its shapes, such as ``halves``, and the side that clients and name servers are on."""
 
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -1,7 +1,7 @@
-"""Suggests the known word that an unknown word in a plan probably means. Pure.
+"""Finds the "did you mean" suggestion for an unknown word in a test plan or a fault. Pure.
 
-People use the words of their trade before they misspell ours: a synonym comes before what merely looks alike. And a
-guess must do no more harm than what was asked: grave words are offered to whoever almost wrote them and to nobody else.
+A synonym, such as ``kill`` for ``crash``, comes before a similar spelling. A destructive fault is suggested only for a
+near miss of its own name, so that a guess does no more harm than what was asked.
 """
 
 import difflib

@@ -1,5 +1,4 @@
-"""Power cuts: a host freezes and falls silent, what its disk had not been told to keep is gone, and then its processes
-are."""
+"""The fault ``power:``, a power cut: the host falls silent, its unsynced writes are lost, and its processes die."""
 
 import asyncio
 import dataclasses

@@ -1,4 +1,4 @@
-"""Faults of processes: kill or ask to end and restart, destroy, pause and resume."""
+"""The faults that signal a node's process: kill or terminate and restart, destroy with its data, pause and resume."""
 
 from typing import Final
 

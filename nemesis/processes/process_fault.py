@@ -1,4 +1,4 @@
-"""The base of the faults that act on the process of each target, such as kill, pause and disk."""
+"""The base class of the faults that act on the process of each chosen node, such as kill, pause and disk."""
 
 import asyncio
 from abc import ABC, abstractmethod

@@ -1,4 +1,4 @@
-"""Faults of a resource that a node uses: its disk, clock, CPU or memory. The node keeps running, or gives up."""
+"""The base class of the faults of a node's disk, clock, CPU or memory, under which the node keeps running or exits."""
 
 from collections.abc import Mapping, Sequence
 from functools import partial

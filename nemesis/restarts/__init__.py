@@ -1,1 +1,1 @@
-"""Planned restarts and upgrades: roll and finalize."""
+"""Planned restarts and upgrades: the rolling restart (``roll``), and the last step of an upgrade (``finalize``)."""

@@ -1,4 +1,4 @@
-"""The roll with ``stop=all``: every target is stopped cleanly before the first one starts again."""
+"""The full cluster restart, ``roll:…,stop=all``: every chosen node is stopped cleanly before the first starts again."""
 
 import asyncio
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""One step of a roll: the orderly end of one node, and its start with or without a change."""
+"""Restarts one node during a rolling restart: stops it cleanly, and starts it, perhaps upgraded or reconfigured."""
 
 import asyncio
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""Declares the fault ``roll:`` and reads its options, which choose between `Roll` and `FullRestart`."""
+"""Declares the rolling restart ``roll:`` and parses its options, which choose between `Roll` and `FullRestart`."""
 
 import dataclasses
 import re

@@ -1,1 +1,1 @@
-"""When a fault strikes: the options ``when=`` and ``window=``, and the writes at which a consumer is held."""
+"""Times a fault: at an event (``when=``), after blocked replication (``window=``), or at an application's write."""

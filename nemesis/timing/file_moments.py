@@ -1,4 +1,4 @@
-"""The moment ``when=file:CALL:PATTERN``: a node is about to change a file of its store. Pure.
+"""The option ``when=file:CALL:PATTERN``, which makes a fault wait until a node is about to change a data file. Pure.
 
 Paths are relative to the store, as in ``commitlog/00000000000000000000``; the store itself is ``.``.
 """

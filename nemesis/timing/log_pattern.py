@@ -1,4 +1,4 @@
-"""The pattern of ``when=log:PATTERN``: plain text with two wildcards. Pure.
+"""Matches log lines for the fault option ``when=log:PATTERN``, whose pattern is plain text with two wildcards. Pure.
 
 It is not a regular expression, because one of those can take exponential time for a line, and would stop the whole lab.
 """

@@ -1,4 +1,4 @@
-"""The option ``window=``: just before a fault, the targets' replication or their fsyncs stop, while sends go on.
+"""The fault option ``window=``: blocks the nodes' replication or fsyncs just before the fault, while sends go on.
 
 On one machine a copy or an fsync takes a fraction of a millisecond. Without a window, a fault would hardly ever fall
 between an early acknowledgement and the step that makes its message safe.

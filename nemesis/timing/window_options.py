@@ -1,4 +1,4 @@
-"""Declares and reads the options ``window`` and ``longest``, which several kinds of faults share. Pure."""
+"""Parses the fault options ``window`` and ``longest``, which block replication or fsyncs just before a fault. Pure."""
 
 from collections.abc import Callable, Mapping
 

@@ -1,4 +1,7 @@
-"""What the lab can ask about the writes of a user's program, and what it learns. Pure."""
+"""The commands and replies by which the lab pauses a user's application just before a write, to crash it there. Pure.
+
+The commands watch, block or release its writes to files, databases and brokers.
+"""
 
 from collections.abc import Collection
 from enum import StrEnum, auto

@@ -1,4 +1,4 @@
-"""The step alter: a change of a topic in use that removes no message, proven by reading it back from the brokers."""
+"""The action ``alter``: reconfigures a topic in use without removing messages, and reads the change back."""
 
 import asyncio
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Promotion: a slave is made the master of its group, as an operator would."""
+"""The action ``promote:``, a manual failover: makes a slave the master of its replica group, as an operator would."""
 
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,7 @@
-"""The operations that a search draws beside its faults: what operators do to a working cluster. Pure.
+"""Chooses the maintenance work, such as a rolling restart, that a run of `lab search` mixes with its faults. Pure.
 
-Each is one that vendors document or operators commonly use, and is drawn only where the system's claims say that it
-loses nothing. Its steps are in `lab.plan.schedules.operation_episodes`. A further kind is one more entry of
+Each operation is one that vendors document or operators commonly use, and is chosen only where the broker guarantees
+that it loses nothing. Its steps are in `lab.plan.schedules.operation_episodes`. A further kind is one more entry of
 `OPERATIONS`.
 """
 

@@ -1,4 +1,7 @@
-"""Draws how a run of a search ages its stores, from the signs that its system declares. Pure and seeded."""
+"""Chooses how far a run of `lab search` fills the stores before its first fault, such as until a log has rolled.
+
+The choices come from what the broker's driver declares about its files. Pure and seeded.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Joins episodes into the faults of one plan, and takes such a plan apart again. Pure.
+"""Joins short sequences of faults ("episodes") into one test plan, and splits such a plan into them again. Pure.
 
 An episode begins with a step that has ``episode_leader``, and waits for the end of the episode before it.
 """

@@ -1,4 +1,4 @@
-"""Adds faults of consumers to the random faults of a search. Pure and seeded."""
+"""Adds faults that hit consumers to the random faults of a plan that `lab search` has generated. Pure and seeded."""
 
 from collections.abc import Sequence
 from typing import Final

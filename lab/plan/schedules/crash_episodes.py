@@ -1,9 +1,10 @@
-"""Draws the episodes of an adaptive run whose faults all wait for a file operation. Pure and seeded.
+"""Chooses the next crash in a run of `lab search` that crashes nodes at file operations, such as a rename or an fsync.
 
-Each episode waits for all new kinds of operations at once, so a run needs no list of them and crashes at many.
+Each crash waits for any kind of operation that has not been tried yet, so a run needs no list of them and crashes at
+many. A kind is a role, a call, and a path without its numbers and generated names.
 
-A kind is a role, a call, and a path without its numbers and generated names. One node crashes after the other, at times
-again during the recovery. A crash in a run without a verdict does not count, and its kind is tried once more.
+One node crashes after the other, at times again during the recovery. A crash in a run without a verdict does not count,
+and its kind is tried once more. Pure and seeded.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The plans of those seeds of a search whose nodes crash at file operations. Pure and seeded."""
+"""Builds the test plans with which `lab search` kills nodes, or cuts their power, at file operations. Pure."""
 
 from collections.abc import Iterable
 from typing import Final

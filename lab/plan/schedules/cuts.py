@@ -1,5 +1,7 @@
-"""The partitions that the partition matrix tries: those that follow from a cluster's roles, or all cuts between three
-brokers. It also says how long each may have to last. Pure."""
+"""Lists the network partitions that `lab run partitions` tries, and how long each may have to last. Pure.
+
+They are either those that follow from a cluster's roles, or all that are possible between three brokers.
+"""
 
 import itertools
 from dataclasses import dataclass

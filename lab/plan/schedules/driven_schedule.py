@@ -1,4 +1,4 @@
-"""Turns the faults that a person or a program has injected under load into a plan that repeats them. Pure.
+"""Turns the faults injected by hand or by a script after `lab up --load` into a test plan that repeats them. Pure.
 
 Each step counts its time from the last injection or healing before it, so that the order stays when a node takes
 longer to start in the next run.

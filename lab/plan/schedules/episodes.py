@@ -1,8 +1,8 @@
-"""Draws adaptive faults in episodes. Pure and seeded.
+"""Generates short random sequences of faults ("episodes") while a run of `lab search` goes on. Pure and seeded.
 
-An episode is a few steps that are meant to meet each other, such as "a follower falls behind, and when it returns the
-leader is hit". It begins when the last one is healed. A step says what happens and when; its nodes are chosen when it
-is due (`lab.plan.schedules.target_choice`).
+The faults of an episode are meant to meet each other, such as "a follower falls behind, and when it returns the leader
+is hit". It begins when the last one is healed. Each step says what happens and when; its nodes are chosen when it is
+due (`lab.plan.schedules.target_choice`).
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Combinations of faults that overlap on purpose, for the simulated search of our own nodes. Pure and seeded.
+"""Generates overlapping faults for `lab search` on the simulation of brokerlab's own broker. Pure and seeded.
 
 Each combination leads a group into a state that single faults seldom reach, such as a candidate with an outdated log,
 or a power cut right after a vote. None of them may cost an acknowledged message.

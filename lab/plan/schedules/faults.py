@@ -1,5 +1,6 @@
-"""When faults are injected and healed; pure and seeded. The nodes that a fault hits are chosen when it is injected, by
-their roles.
+"""Computes from a test plan when each of its listed and random faults is injected and healed. Pure and seeded.
+
+The nodes that a fault hits are chosen when it is injected, by their roles.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Mixes batches, compression, bursts, poison messages and undecided transactions into a search's load. Pure."""
+"""Varies the load between the runs of `lab search`. Pure.
+
+It mixes in batches, compression, bursts, messages that consumers always reject, and transactions that stay open.
+"""
 
 from collections.abc import Collection
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Tells the kinds of lines in a server's log apart without knowing the server. Pure."""
+"""Generalizes a line of any server's log to a pattern, so that a fault can wait for a similar line (``when=log:``)."""
 
 import re
 from typing import Final

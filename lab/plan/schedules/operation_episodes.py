@@ -1,10 +1,11 @@
-"""Draws the steps of a run's operations (`lab.plan.schedules.admin_operations`). Pure and seeded.
+"""Turns maintenance work that `lab search` has chosen, such as replacing a node, into a sequence of actions and faults.
 
-An operation that has gone wrong seldom loses a message at once: it leaves fewer copies than the system believes. So
-each is followed by the failure that makes clients depend on its result.
+`lab.plan.schedules.admin_operations` chooses the work. An operation that has gone wrong seldom loses a message at once:
+it leaves fewer copies than the system believes. So each is followed by the failure that makes clients depend on its
+result.
 
 Before a second failover, an emptied slave of Apache RocketMQ gets another 65 s to copy the topic. If the cluster never
-looks safe, the remaining steps are left out.
+looks safe, the remaining steps are left out. Pure and seeded.
 """
 
 from typing import Final

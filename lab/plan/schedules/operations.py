@@ -1,4 +1,4 @@
-"""When each client thread starts which operation; pure, seeded, open loop.
+"""Generates each client thread's timetable of sends and reads, like a Jepsen generator. Pure, seeded and open loop.
 
 The times are nanoseconds since the load began, and never depend on answers. Values are ``run/thread/counter``: they are
 unique in the history, and show if a store contains data of another run.

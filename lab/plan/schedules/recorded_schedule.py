@@ -1,4 +1,4 @@
-"""Turns the faults that an adaptive run has injected into an ordinary plan, which repeats them. Pure."""
+"""Turns the faults that a run of `lab search` chose as it went into a test plan that repeats them. Pure."""
 
 import math
 from collections.abc import Sequence

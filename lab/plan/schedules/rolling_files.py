@@ -1,4 +1,4 @@
-"""Fits the sizes of a run's log files and messages to each other, so that its logs roll every few seconds. Pure.
+"""Chooses log file and message sizes for a run of `lab search`, so that the brokers' logs roll every few seconds. Pure.
 
 A production log has many files. Recovery, truncation and replication each have code for the step to the next file,
 which never runs while a short test fills the first one.

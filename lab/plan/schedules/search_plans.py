@@ -1,9 +1,9 @@
-"""The plan of one run in a search on real servers: its families of faults, its pace and its load. Pure and seeded.
+"""Generates the test plan for one seed of `lab search` on real servers: its kinds of faults, its pace and its load.
 
-A run has one to three families, since a defect that needs many faults of one kind hides among faults of all kinds
-(Groce et al., Swarm Testing, ISSTA 2012). The single faults are drawn while it goes on (`lab.plan.schedules.episodes`).
-Some seeds also have operations (`lab.plan.schedules.admin_operations`), which change nothing else that a seed draws,
-unless they have runs of their own.
+A run has one to three families of faults, since a defect that needs many faults of one kind hides among faults of all
+kinds (Groce et al., Swarm Testing, ISSTA 2012). The single faults are chosen while it goes on
+(`lab.plan.schedules.episodes`). Some seeds also have maintenance work (`lab.plan.schedules.admin_operations`), which
+changes nothing else that a seed chooses, unless it has runs of its own. Pure and seeded.
 """
 
 import math

@@ -1,6 +1,6 @@
-"""Chooses the nodes and the options of an adaptive fault from the present state of the cluster. Pure and seeded.
+"""Chooses the nodes and options of a random fault when it is due, from the cluster's present state, for `lab search`.
 
-No node is chosen that is down or that another fault holds, so every fault can be proven.
+No node is chosen that is down or under another fault, so the effect of every fault can be observed. Pure and seeded.
 """
 
 import random

@@ -1,7 +1,7 @@
-"""Which client threads a plan needs, on which client host each one runs, and which queues it uses; pure.
+"""Works out which client threads a test plan needs, on which host each one runs, and which queues it uses. Pure.
 
 Thread ``j`` of ``n`` starts as process ``j`` of the history. After an unknown outcome it continues as ``process + n``
-(checkers 1.3), so ``n`` includes all threads of the run, also those of the drain.
+(checkers 1.3), so ``n`` includes all threads of the run, also those of the final read.
 """
 
 from dataclasses import dataclass

@@ -1,5 +1,7 @@
-"""The timers by which a leader drops a silent follower and a group a silent consumer: which runs of a search shorten
-them, and how long a fault must last to let them fire. Pure."""
+"""Decides which runs of `lab search` shorten the timeouts for silent followers and consumers. Pure.
+
+It also computes how long a fault must last for these timeouts to expire.
+"""
 
 from collections.abc import Mapping
 from typing import Final

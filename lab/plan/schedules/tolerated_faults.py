@@ -1,7 +1,7 @@
-"""The envelope of a system: the faults after which it promises to have every acknowledged message. Pure.
+"""Derives from a broker's guarantees the faults that it must survive without losing an acknowledged message. Pure.
 
-A loss within the envelope is a defect, and a loss outside of it is not. So random faults stay within it, and a finding
-names the assumptions from which it follows.
+This set is its `Envelope`. A loss within it is a defect, and a loss outside of it is not. So `lab search` keeps its
+random faults within it, and a finding names the assumptions from which it follows.
 """
 
 from collections.abc import Mapping

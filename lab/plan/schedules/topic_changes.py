@@ -1,4 +1,4 @@
-"""Draws when a search changes topics in use (the step alter). Pure and seeded.
+"""Chooses when a run of `lab search` reconfigures a topic that is in use (the action ``alter``). Pure and seeded.
 
 A change makes servers rewrite their metadata and tell each other of it. So changes are put next to faults: just before
 them, so that a node restarts or takes over with half of the news, and during them, so that a node misses the news.

@@ -1,4 +1,4 @@
-"""The times that the drawn faults of a schedule got in a run that has waited. Pure."""
+"""Shifts the planned times of a run's random faults by the time that the run spent waiting for the cluster. Pure."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""The values that files, plans and options give to settings, and the tables of a plan that hold them."""
+"""The values that config files, test plans and --set give to a broker's settings, each with its origin and precedence.
+
+It also maps a key such as ``topic.retention.ms`` to the TOML table of a plan that holds it.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

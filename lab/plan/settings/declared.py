@@ -1,4 +1,6 @@
-"""How a system declares the settings that the lab reasons about. Settings that it does not declare pass through.
+"""The types with which a broker's driver declares the settings that the lab reasons about, with defaults by version.
+
+Settings that it does not declare pass through.
 
 A *key* is what --set takes: ``topic.retention.ms`` for ``retention.ms`` in the table [topic] of a plan. A setting may
 have several keys, one of which is its *name*.

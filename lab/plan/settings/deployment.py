@@ -1,4 +1,7 @@
-"""What manifests, compose files and dumps tell about a cluster beside its settings. None always means unknown."""
+"""The types for what `lab audit` learns about a cluster beside its settings: storage, spread over zones, readiness.
+
+The facts come from Kubernetes manifests, compose files and saved output of admin commands. None always means unknown.
+"""
 
 from dataclasses import dataclass, fields, replace
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""Decides which value each setting has. Servers, clients, claims and results all get their values from here."""
+"""Decides which value each setting of a broker has, from its defaults and from what the user has set.
+
+Servers, clients, the broker's guarantees and results all get their values from here.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace

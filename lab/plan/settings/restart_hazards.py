@@ -1,4 +1,4 @@
-"""Finds the changes of settings that lose messages if a restart deploys them. Pure."""
+"""Finds the changes of a broker's settings that lose messages when a restart applies them, to warn of them. Pure."""
 
 from collections.abc import Mapping
 

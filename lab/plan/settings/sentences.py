@@ -1,4 +1,4 @@
-"""What users read about resolved settings. No sentence has the value of a secret."""
+"""Formats a broker's effective settings, and notes on overridden ones, for screens and reports. Hides secrets."""
 
 from dataclasses import dataclass
 from typing import Any, Final

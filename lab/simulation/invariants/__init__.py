@@ -1,4 +1,4 @@
-"""Checks the promises of brokers at every step of a simulation.
+"""Checks the internal invariants of simulated brokers, such as Raft's safety rules, throughout a simulation.
 
 A client sees a defect only if a later fault turns it into a loss. These checks see it at once, because they compare
 what a node says, in its packets and in the positions that it holds, with the bytes on the simulated disks. They read

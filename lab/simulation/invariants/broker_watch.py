@@ -1,4 +1,4 @@
-"""Watches the brokers of a simulated run: connects their disks, packets and steps with the rules."""
+"""Hooks into the disk calls and packets of each simulated broker, and passes them to the invariant checks."""
 
 import re
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""What has happened in one Raft group so far, by its packets and logs, and the rules that concern the whole group."""
+"""Checks Raft's safety rules that concern a whole simulated group, from its members' packets and logs so far."""
 
 import json
 from collections import defaultdict

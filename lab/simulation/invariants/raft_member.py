@@ -1,4 +1,4 @@
-"""The rules of Raft for one member: its packets and its claims are compared with its disk and with its group."""
+"""Checks Raft's rules for one simulated member: what it sends and reports must agree with its disk and its group."""
 
 from typing import Any
 

@@ -1,8 +1,8 @@
-"""Trial crashes: a copy of a broker's disk as a crash would leave it, on which the broker's recovery is run.
+"""Tests crash recovery during a simulation: copies a broker's disk as a crash would leave it, and recovers the copy.
 
-A fault of the plan strikes a few times in a run, and only between two callbacks. A trial crash leaves the run alone, so
-it can strike after any single call to the disk: within the replacement of a file, a truncation or a recovery, right
-after a file was created, and when a vote or an acknowledgement has just left.
+A fault of the plan strikes a few times in a run, and only between two callbacks. Such a "trial crash" leaves the run
+alone, so it can strike after any single call to the disk: within the replacement of a file, a truncation or a recovery,
+right after a file was created, and when a vote or an acknowledgement has just left.
 """
 
 import random

@@ -1,5 +1,6 @@
-"""The situations in which a system's promise is really tested, such as a stale replica that returns first. Pure.
+"""Scripted fault scenarios that `lab search` tries on purpose, such as restarting a stale replica first. Pure.
 
-`catalogue` declares each one with its steps (the modules `*_steps`) and with the test of whether it occurred
-(`evidence`, which reads a `timeline`). `plans` puts them into the runs of a search.
+The code and the output call such a scenario a "situation", and one execution of its faults an "episode". `catalogue`
+declares each one with its faults (the modules `*_steps`) and with the test of whether it occurred (`evidence`, which
+reads a `timeline`). `plans` puts them into the runs of a search.
 """

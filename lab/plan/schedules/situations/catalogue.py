@@ -1,4 +1,4 @@
-"""All situations, and the conditions under which a system's claims call for them."""
+"""The list of the scripted fault scenarios of `lab search`, each with the broker guarantees under which it applies."""
 
 from typing import Final
 

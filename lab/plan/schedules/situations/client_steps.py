@@ -1,4 +1,4 @@
-"""The episodes in which consumers fail, or producers must retry."""
+"""Builds the fault sequences of those `lab search` scenarios in which consumers fail or producers must retry."""
 
 from typing import Final
 

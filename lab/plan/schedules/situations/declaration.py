@@ -1,4 +1,4 @@
-"""The types with which a situation is declared."""
+"""The types that declare a scripted fault scenario of `lab search`: its faults, its needs, and how to see it occur."""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""The episodes in which only the rules of an election protect acknowledged messages."""
+"""Builds the fault sequences of those `lab search` scenarios that test leader election, such as an isolated leader.
+
+In each of them only the rules of the election protect the acknowledged messages.
+"""
 
 import math
 from typing import Any, Final, NamedTuple

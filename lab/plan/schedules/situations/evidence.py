@@ -1,7 +1,7 @@
-"""Tells for each situation whether it occurred in a group.
+"""Decides from a run's history whether each scripted fault scenario of `lab search` really occurred in a replica group.
 
-The tests read proven faults, the nodes' answers and the clients' operations, and never the plan's intent. So an episode
-that went wrong does not count, and random faults that brought a situation about do.
+The tests read the faults whose effect was observed, the nodes' responses and the clients' operations, and never the
+plan's intent. So a script that went wrong does not count, and random faults that brought the scenario about do.
 """
 
 from itertools import product

@@ -1,4 +1,4 @@
-"""The episodes in which a follower takes over although replication had stopped."""
+"""Builds the faults of those `lab search` scenarios in which a follower takes over after replication has stopped."""
 
 from typing import Final
 

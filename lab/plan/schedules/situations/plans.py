@@ -1,4 +1,4 @@
-"""Divides situations among the runs of a search, and makes the plan of such a run."""
+"""Divides the scripted fault scenarios among the runs of `lab search`, and builds the test plan of each such run."""
 
 from collections.abc import Sequence
 from typing import Final

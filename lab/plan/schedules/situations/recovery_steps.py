@@ -1,4 +1,7 @@
-"""The episodes after which replicas must recover their stores, or copy them from the leader."""
+"""Builds the faults of those `lab search` scenarios that test crash recovery, such as a power cut of all nodes.
+
+Afterwards the replicas must recover their stores, or copy them from the leader.
+"""
 
 import math
 from typing import Final

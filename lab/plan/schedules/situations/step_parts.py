@@ -1,7 +1,7 @@
-"""The steps, faults and times from which the episodes of situations are put together.
+"""The building blocks of the scripted fault scenarios of `lab search`: single faults, waits and timeouts.
 
 A fault lasts until clients depend on what the remaining nodes have decided. If it ended sooner, the node with the only
-good copy would be back in time to repair the harm. An episode's first step waits for no other one, and the step
+good copy would be back in time to repair the harm. A scenario's first step waits for no other one, and the step
 `LAST_STEP_ID` ends after all others.
 """
 

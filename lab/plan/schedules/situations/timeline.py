@@ -1,4 +1,7 @@
-"""What a history shows of one group, as far as the evidence of situations needs it. Times are in nanoseconds."""
+"""Extracts one replica group's faults, leader changes and log ends from a history. Times are in nanoseconds.
+
+`evidence` uses them to decide which fault scenarios of `lab search` have occurred.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Reads containers from compose files."""
+"""Reads the services of Docker Compose files as containers with their images, variables and mounts."""
 
 import posixpath
 import re

@@ -1,4 +1,4 @@
-"""Puts the services of compose files together as Compose does, but with the place of each value, and without Compose.
+"""Merges the services of compose files as Docker Compose does, without running it; keeps each value's file and line.
 
 Variables come from the file .env alone, so that a result does not depend on the shell of whoever asks for it.
 """

@@ -1,4 +1,4 @@
-"""A container as deployment files describe it, whichever program it runs."""
+"""The types for a container and its mounts, as a compose file, a Kubernetes manifest or a `docker run` describes it."""
 
 import posixpath
 import re

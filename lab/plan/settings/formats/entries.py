@@ -1,4 +1,4 @@
-"""What every format gives: keys and values with their files and lines."""
+"""The types that all parsers of configuration files return: keys and values, each with its file and line."""
 
 from typing import NamedTuple
 

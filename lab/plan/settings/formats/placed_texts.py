@@ -1,4 +1,7 @@
-"""Texts that know where the user has written them, and the native files that are put together from such texts."""
+"""Strings that remember their file and line, and broker configuration files that are assembled from such strings.
+
+So a finding about a file that a container would generate can point to the line of the user's manifest.
+"""
 
 import json
 import re

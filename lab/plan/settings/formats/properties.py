@@ -1,4 +1,4 @@
-"""Java's properties. The parser is that of our nodes, which read the same format and cannot import the lab."""
+"""Reads Java .properties files, with the parser of `nodes`, which reads the same format and cannot import the lab."""
 
 from lab.plan.settings.formats.text_files import Mark, TextFile
 from nodes.config.properties import Property, parse_properties
