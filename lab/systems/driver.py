@@ -1,4 +1,7 @@
-"""What the lab knows of a system before a cluster exists. `lab.systems.registry` finds the driver of a plan."""
+"""The base class of a broker's driver, which checks a test plan, finds the servers and creates the cluster's adapter.
+
+It has all that the lab needs of a broker before a cluster exists. `lab.systems.registry` finds the driver of a plan.
+"""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Downloads what a plan needs before it runs, unless the user has forbidden that.
+"""Downloads the servers and client libraries that a test plan needs before it runs, unless the user forbids that.
 
 This happens before the lab enters its namespaces, which have no route to a registry.
 """

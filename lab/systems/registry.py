@@ -1,4 +1,7 @@
-"""Finds the `Driver` of whatever a plan names, and imports only that one. `lab.plan.system_names` lists them."""
+"""Maps the broker that a test plan names, such as "kafka" or a file's path, to its `Driver`, and imports only that.
+
+`lab.plan.system_names` lists the names.
+"""
 
 import contextlib
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,7 @@
-"""A surveyed compose file in the form of a system file, so that the one adapter of those can run it."""
+"""Gives a user's Docker Compose file the interface of a Python broker adapter (system file), so that both run alike.
+
+The roles and the commands of the nodes come from `survey`, which has started the services once to identify them.
+"""
 
 import re
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,4 @@
-"""The driver of every compose file."""
+"""The `Driver` for a test plan whose cluster is a user's Docker Compose file: checks the plan and finds the nodes."""
 
 import re
 from collections.abc import Iterator, Mapping

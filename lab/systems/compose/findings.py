@@ -1,4 +1,4 @@
-"""What the survey of a compose file has found, and the cache that saves later runs from repeating it."""
+"""Records which services of a Docker Compose file are brokers, and caches that so later runs skip the trial start."""
 
 import hashlib
 from collections import defaultdict

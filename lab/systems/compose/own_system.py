@@ -1,5 +1,7 @@
-"""The compose driver for a product that the lab does not know: a user's system file, of which `client` and `status`
-suffice."""
+"""Tests an unknown broker in a Docker Compose file through a Python adapter (system file) that the user supplies.
+
+Of that file's methods, `client` and `status` suffice.
+"""
 
 import asyncio
 import contextlib

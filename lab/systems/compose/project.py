@@ -1,8 +1,7 @@
-"""A compose file as the lab will run it: its services with their images, and what is left out or refused.
+"""Reads a user's Docker Compose file into the services and images to run, and lists what is left out or refused.
 
-Has Docker Compose read a compose file, so that variables, anchors, profiles and includes mean what they mean there.
-
-Its command ``config`` needs no engine. The result holds the user's passwords, so it is never stored.
+Docker Compose itself parses the file, so that variables, anchors, profiles and includes mean what they mean there. Its
+command ``config`` needs no engine. The result holds the user's passwords, so it is never stored.
 """
 
 import hashlib

@@ -1,4 +1,4 @@
-"""Looks into the running containers of a compose file, and has a driver ask them."""
+"""Inspects the running containers of a Docker Compose file, and has each broker's driver probe their ports."""
 
 import contextlib
 import shlex

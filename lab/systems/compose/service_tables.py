@@ -1,4 +1,4 @@
-"""Turns the table of one service, as Compose has resolved it, into a `Service` for each of its containers."""
+"""Turns one service's entry in the output of `docker compose config` into a `Service` for each of its containers."""
 
 import re
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""A service of a compose file, as the lab and the drivers see it: its definition, and the same service running."""
+"""Data classes for a service of a Docker Compose file: its definition, volumes and health check, and its live state."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""The survey: starts the services of a compose file once, and finds out from their ports what they are.
+"""Starts the services of a Docker Compose file once before a test, and learns from their ports which are brokers.
 
 A plan names its nodes and their roles before its cluster starts, and only running services can be asked. So a process
 of its own (this module as a program) starts them without load and faults, and leaves its `Findings` in a cache.

@@ -1,4 +1,4 @@
-"""The services of a compose file as the system under test: what they need beyond the adapter of system files."""
+"""Runs the containers of a Docker Compose file as the cluster of a test, by extending the adapter `SystemOfFile`."""
 
 import asyncio
 import time

@@ -1,5 +1,7 @@
-"""The cache of downloaded servers, and the tools that fill it. The module ``download`` in the folder of each shipped
-system is made of these."""
+"""The cache folder of downloaded servers, and the helpers with which `lab fetch` fills it.
+
+The module ``download`` in each broker's folder is made of these.
+"""
 
 import contextlib
 import fcntl

@@ -1,1 +1,4 @@
-"""The values and protocols in which a system describes itself to the lab. `contract` is that of a running cluster."""
+"""The types and protocols that every broker's adapter implements or returns, and helpers that all adapters share.
+
+`contract` is the interface of a running cluster.
+"""

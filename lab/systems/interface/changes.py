@@ -1,4 +1,4 @@
-"""The versions and settings that the nodes of a run have over time, if its plan has rolls that change them."""
+"""Works out the version and settings of the nodes after each rolling upgrade or reconfiguration in a test plan."""
 
 from collections.abc import Callable, Iterator, Mapping
 

@@ -1,4 +1,4 @@
-"""The contract between the lab and every system under test.
+"""The interface that every broker's adapter implements for a test run: start and observe nodes, and make clients.
 
 A system declares its cluster (`Declaration`), starts and observes its nodes, and makes clients (`System`). Everything
 else is an optional ability (`Abilities`). A run asks for these, and never for a product or a mode.

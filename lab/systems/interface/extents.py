@@ -1,4 +1,4 @@
-"""What a queue holds at one instant, as the ability ``extents`` and a system file's ``extent`` report it."""
+"""A queue's offset range and message count at one instant, as a broker reports them."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""The evidence of defects that leave messages out of an index. Several of them can share one loss."""
+"""Decides whether known bugs that leave stored messages out of a broker's index explain all messages that a run lost.
+
+Several such bugs can share one loss.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

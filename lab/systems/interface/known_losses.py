@@ -1,4 +1,7 @@
-"""A known loss or other defect of a system, with the versions that have it, its remedies and its reproduction."""
+"""The record type for a broker's known bug: the versions that have it, its remedies and its reproduction.
+
+`lab defects` lists these records. Most of the bugs lose messages, hence the name.
+"""
 
 import shlex
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""The modes of a system: the topologies in which it runs, of which --mode or a user's files choose one."""
+"""The type for a broker's topology, such as Kafka with ZooKeeper, and how --mode or a user's files select one."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""What the brokers know of the messages that a consumer group has not acknowledged. Pure."""
+"""Types for the messages that a consumer group has not yet acknowledged, as offset ranges that brokers report. Pure."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

@@ -1,4 +1,7 @@
-"""Connects the resolver of `lab.plan.settings` with plans."""
+"""Extracts a test plan's broker, topic and client settings, with the origin of each, for `lab.plan.settings`.
+
+That resolver computes the values in force from them.
+"""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path

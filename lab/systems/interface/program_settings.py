@@ -1,4 +1,4 @@
-"""Finds the settings with which a plan makes a server or a client start a program or load a library from a file."""
+"""Finds the settings in a test plan that make a server or a client run a program or load a library from a file."""
 
 import re
 

@@ -1,5 +1,8 @@
-"""What a system file returns for tests of users' applications: a `ProgramGuide` says how an application connects, and a
-`Habit` is something that its client was seen to do, such as sending without waiting for an acknowledgement."""
+"""Types for `lab try`, which tests users' applications: how one connects to a broker, and what its client did.
+
+A broker's adapter returns both. A `ProgramGuide` has the addresses and logins. A `Habit` is something that the client
+was seen to do, such as sending without waiting for an acknowledgement.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

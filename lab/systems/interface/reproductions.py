@@ -1,4 +1,4 @@
-"""How a known defect is reproduced: what a run that shows it has, how often a run does, and the run that must not."""
+"""Types that describe how to reproduce a broker's known bug: its symptom, how often it shows, and a control run."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""Notes in a plan which of its settings the system declares secret."""
+"""Marks the passwords and other secret settings of a test plan, so that the lab's output masks them."""
 
 from msgspec.structs import replace
 

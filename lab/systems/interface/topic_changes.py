@@ -1,4 +1,4 @@
-"""The refusals of those changes of topics that a system lacks, or that cannot work with a plan.
+"""Refuses the faults that alter a topic during a test, if the broker lacks the change or it would spoil the test.
 
 A change must leave alone what the run tests. So `limit` is refused if the plan sets that limit itself, and `partitions`
 if RocketMQ's client library chooses the queue. A run keeps the promise of its start, so `replicas` is refused where

@@ -1,4 +1,4 @@
-"""Makes the versions of servers comparable."""
+"""Parses servers' version strings for comparison, and resolves a tag such as "4.1" to a release."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""What a system calls its parts. Results and reports build their sentences from these words."""
+"""The nouns that a broker uses for its parts, such as "stream" for a topic, for the sentences of reports."""
 
 from dataclasses import dataclass
 

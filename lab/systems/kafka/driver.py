@@ -1,4 +1,4 @@
-"""The driver of Apache Kafka."""
+"""Kafka's `Driver`: completes a test plan with what Kafka needs, and knows its naming rules and start-up errors."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence

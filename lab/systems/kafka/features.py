@@ -1,4 +1,4 @@
-"""Reads and raises the levels of features, as kafka-features.sh does (KIP-584). The client library cannot."""
+"""Reads and raises Kafka's feature levels, as kafka-features.sh does (KIP-584). The client library cannot."""
 
 import struct
 

@@ -1,6 +1,6 @@
-"""The known losses of Kafka. `make reference` writes them into docs/reference/defects.md.
+"""Lists Kafka's known bugs and pitfalls, such as message losses, and recognizes them in the logs of a failed run.
 
-They include defects from the tracker of Kafka's servers, with the evidence of each.
+They include defects from the tracker of Kafka's servers. `make reference` writes them into docs/reference/defects.md.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Where a Kafka cluster keeps its metadata."""
+"""Declares the topologies of Kafka that --mode selects, by where the metadata is kept: in KRaft or in ZooKeeper."""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""Users' programs on Kafka: their variables, and what their requests show of them. Pure."""
+"""For `lab try`: gives a user's application Kafka's addresses, and reads its client's behaviour from its requests.
+
+The addresses go into environment variables. An example of such behaviour is sending with acks=0. Pure.
+"""
 
 import contextlib
 import io

@@ -1,4 +1,4 @@
-"""What an acknowledgement of Kafka promises with certain settings and features, and which settings promise more."""
+"""Derives from Kafka's settings and features which faults an acknowledged message survives, and what would be safer."""
 
 from dataclasses import replace
 from typing import Final

@@ -1,4 +1,4 @@
-"""The names of the settings that Kafka's classes document, and the command that runs these classes."""
+"""Lists the valid names of Kafka's settings by running the release's own classes, and builds the `java` command."""
 
 import functools
 import re

@@ -1,4 +1,4 @@
-"""The settings of Kafka's servers, topics and clients that the lab reasons about."""
+"""Declares the settings of Kafka's servers, topics and clients that the lab interprets, with their defaults."""
 
 from collections.abc import Callable
 from typing import Any, Final

@@ -1,4 +1,7 @@
-"""Kafka's transactions with librdkafka, as a system file's `Transactor`."""
+"""A transactional Kafka producer on librdkafka, for the workloads that test transactions.
+
+It implements the protocol `Transactor`.
+"""
 
 import logging
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""The driver of NATS JetStream."""
+"""The `Driver` of NATS JetStream: its rules for stream names, its start-up errors and the capacity of a stream."""
 
 from typing import Final
 

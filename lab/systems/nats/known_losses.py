@@ -1,4 +1,7 @@
-"""The known losses of NATS. `make reference` writes them into docs/reference/defects.md."""
+"""Lists the known bugs and pitfalls of NATS, such as message losses, and recognizes them in the logs of a failed run.
+
+`make reference` writes them into docs/reference/defects.md.
+"""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Users' programs on NATS: their variables, and what the client protocol shows of them. Pure."""
+"""For `lab try`: gives a user's application the NATS addresses, and reads its client's behaviour from its traffic.
+
+The addresses go into environment variables. Pure.
+"""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""What an acknowledgement of JetStream promises with the settings in force."""
+"""Derives from the settings of NATS JetStream which faults an acknowledged message is guaranteed to survive."""
 
 from collections.abc import Iterator
 from typing import Final

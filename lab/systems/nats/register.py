@@ -1,4 +1,4 @@
-"""The workload register: writes, compare-and-sets and reads on a bucket of NATS' key-value store."""
+"""A linearizable-register workload for NATS: writes, compare-and-sets and reads on a bucket of its key-value store."""
 
 import base64
 import json

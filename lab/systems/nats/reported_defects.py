@@ -1,4 +1,4 @@
-"""Defects from the tracker of nats-server that need an uncommon setting or moment, with the evidence of each."""
+"""Bugs from the tracker of nats-server that need an uncommon setting or timing, and how to recognize each in a run."""
 
 import math
 import re

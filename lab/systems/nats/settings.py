@@ -1,4 +1,4 @@
-"""The settings of NATS that the lab reasons about: those of the servers, the stream and the clients."""
+"""Declares the settings of NATS servers, streams and clients that the lab interprets, with their defaults."""
 
 from typing import Final
 

@@ -1,1 +1,4 @@
-"""RabbitMQ: its system file, which is executed by its path like that of a user, and its download."""
+"""RabbitMQ under test: downloads, configures, starts and queries its servers, and makes its clients.
+
+The entry point is `system.py`, which the lab executes by its path, as it does a user's own adapter.
+"""

@@ -1,4 +1,4 @@
-"""The queues that users' programs use: which exist, whether they still have all their messages, and their removal.
+"""Erlang expressions that list and delete the queues of users' applications, and tell whether one dropped messages.
 
 The constants in Erlang are like those of `queue_state`; Host is the name of the virtual host.
 """

@@ -1,4 +1,4 @@
-"""The driver of RabbitMQ."""
+"""RabbitMQ's `Driver`: completes a test plan with what RabbitMQ needs, and knows the capacity of a queue."""
 
 from typing import Any, Final
 

@@ -1,4 +1,6 @@
-"""The known losses of RabbitMQ. `make reference` writes them into docs/reference/defects.md.
+"""Lists RabbitMQ's known bugs and pitfalls, such as message losses, and recognizes them in the logs of a failed run.
+
+`make reference` writes them into docs/reference/defects.md.
 
 The first is the defect by which the leader of a quorum queue commits without a majority. Those from RabbitMQ's tracker
 follow. Each comes with its evidence in the nodes' logs.

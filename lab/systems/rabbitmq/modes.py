@@ -1,4 +1,7 @@
-"""The modes of RabbitMQ. A mode gives the queue its default type and policy, and the settings in force decide."""
+"""Declares the kinds of RabbitMQ queue that --mode selects, such as quorum or mirrored.
+
+A mode only gives the queue its default type and policy; the settings in force decide.
+"""
 
 from typing import Final
 

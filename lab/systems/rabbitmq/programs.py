@@ -1,4 +1,7 @@
-"""Users' programs on RabbitMQ: their variables, and what the frames of AMQP 0-9-1 show of them. Pure."""
+"""For `lab try`: gives a user's application RabbitMQ's URLs, and reads its client's behaviour from its AMQP frames.
+
+The URLs go into environment variables. Only AMQP 0-9-1 is parsed. Pure.
+"""
 
 import contextlib
 import io

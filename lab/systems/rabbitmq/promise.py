@@ -1,4 +1,7 @@
-"""What a publisher confirm promises with the settings in force, and which settings would promise more. Pure."""
+"""Derives from RabbitMQ's settings which faults a confirmed message survives, and which settings would be safer.
+
+Pure.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace

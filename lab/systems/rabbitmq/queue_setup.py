@@ -1,4 +1,7 @@
-"""What the servers get for the queue: its arguments, and all policies, among which they choose themselves. Pure."""
+"""Builds the arguments and the policies with which the lab declares its RabbitMQ queue, from the test's settings.
+
+The servers get all policies, and choose among them themselves. Pure.
+"""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""The files and the environment of a node's server, and what its schema and its log tell."""
+"""Writes a RabbitMQ node's files, environment and commands; also checks keys against its schema and reads its log."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""The settings of RabbitMQ that the lab reasons about."""
+"""Declares the settings of RabbitMQ that the lab interprets, with their defaults."""
 
 from collections.abc import Callable
 from functools import partial

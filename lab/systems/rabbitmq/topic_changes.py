@@ -1,4 +1,6 @@
-"""What changes queues in use, as rabbitmqctl set_operator_policy does, and which changes cannot work. Pure.
+"""Changes the length limit of a RabbitMQ queue during a test, and says which changes of a queue cannot work.
+
+It builds the Erlang for what rabbitmqctl set_operator_policy does. Pure.
 
 The limit goes into an operator policy. RabbitMQ merges that with the queue's policy, while a further ordinary policy
 would replace it, and with it perhaps the mirroring.

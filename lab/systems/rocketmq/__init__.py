@@ -1,1 +1,5 @@
-"""RocketMQ as a system under test: brokerlab's own nodes, Apache's releases, and the clients of both."""
+"""RocketMQ under test: adapters for Apache's releases and for brokerlab's built-in broker, and the clients of both.
+
+The built-in broker ("our own nodes") is a RocketMQ-compatible server in Python, in the package `nodes`. A *group* is
+the brokers with one brokerName. SEND_OK is RocketMQ's acknowledgement of a send.
+"""

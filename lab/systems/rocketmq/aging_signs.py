@@ -1,4 +1,7 @@
-"""The files that show the age of a RocketMQ store. Sources: classes StoreCheckpoint, CommitLog, DLedgerCommitLog."""
+"""Names the files which show that a RocketMQ store is no longer fresh: a rolled commit log, or a written checkpoint.
+
+Sources: classes StoreCheckpoint, CommitLog, DLedgerCommitLog.
+"""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""What keeps RocketMQ serving while one node is down, and what no setting rules out. Pure."""
+"""Advises the settings that keep RocketMQ serving while one node is down, and names the losses that none prevents.
+
+Pure.
+"""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,7 @@
-"""The calls to the nodes of RocketMQ, ours and Apache's, on which `cluster.RocketMQ` builds the contract."""
+"""The protocols and result types for administering RocketMQ's nodes: status, roles, topics, logs and settings.
+
+The adapters of Apache's releases and of the built-in broker implement them, and `cluster.RocketMQ` calls them.
+"""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,7 @@
-"""Other releases and settings for single nodes of RocketMQ, and the plan by whose promise such a run is judged."""
+"""Gives single RocketMQ nodes another release or other settings in a rolling restart, and finds the weakest guarantee.
+
+Such a run is judged by the releases and settings with which SEND_OK guarantees least.
+"""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,7 @@
-"""What RocketMQ claims in a plan's mode and with its settings: the promise of SEND_OK, timers and abilities. Pure."""
+"""Derives from a test plan the guarantees, timers and features of its RocketMQ cluster, by which a run is judged.
+
+Pure.
+"""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""RocketMQ, ours and Apache's, as the contract presents it: its roles, its promise and its abilities in each mode."""
+"""Implements the lab's broker interface (`contract.System`) for RocketMQ: node roles, guarantees and optional features.
+
+It serves Apache's releases and the built-in broker, in every replication mode.
+"""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace

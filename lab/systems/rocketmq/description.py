@@ -1,4 +1,4 @@
-"""What the first event of a history says about RocketMQ: what its groups guarantee, and its timers. Pure."""
+"""Builds the header of a RocketMQ run's history: what each broker group guarantees, and its failover timers. Pure."""
 
 from collections.abc import Mapping
 from typing import Any, Final

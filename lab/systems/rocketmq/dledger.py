@@ -1,4 +1,7 @@
-"""Brokerlab's own nodes in DLedger mode: their property files, and how the lab reads their status. Pure."""
+"""Writes the DLedger (Raft) properties of brokerlab's built-in RocketMQ brokers, and parses their election status.
+
+Pure.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""What brokerlab's own nodes and Apache's releases have in common as drivers."""
+"""The base `Driver` of Apache RocketMQ and the built-in broker: checks and completes a test plan before its run."""
 
 import math
 from collections.abc import Collection, Iterator, Sequence

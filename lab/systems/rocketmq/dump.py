@@ -1,5 +1,7 @@
-"""Writes everything that one replica stores to a dump file, one line for each record; the data is read through the
-replica's own interface (rule D7)."""
+"""Writes all records of one RocketMQ replica to a file, one line each, so that the checkers can compare the replicas.
+
+The data is read through the replica's own interface (rule D7 of docs/reference/verdicts.md).
+"""
 
 import asyncio
 import hashlib

@@ -1,4 +1,4 @@
-"""Splits a replica's log into entries.
+"""Splits the bytes of a RocketMQ replica's commit log into entries, each with its position.
 
 Masters, slaves and brokerlab's own nodes write plain records one after the other. A system whose log has other entries
 has an `entries` method of its own.

@@ -1,4 +1,4 @@
-"""What becomes of a cluster that moves to another replication mode. Pure."""
+"""Rewrites a RocketMQ test plan's node counts and settings for another replication mode, such as DLedger. Pure."""
 
 from typing import Any, Final
 

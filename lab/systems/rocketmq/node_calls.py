@@ -1,5 +1,6 @@
-"""What the adapters of Apache RocketMQ and of brokerlab's own nodes have in common: roles, addresses, and the requests
-of RocketMQ's protocol that both answer. Whatever only one of them does belongs to its subclass.
+"""The base class of the adapters for Apache RocketMQ and the built-in broker: roles, addresses and admin requests.
+
+It has the requests of RocketMQ's protocol that both answer. Whatever only one of them does belongs to its subclass.
 
 The lab's own requests never use the experiment's network: each one is sent inside the node's own host.
 """

@@ -1,4 +1,7 @@
-"""What the requests of users' programs show of them, in RocketMQ's remoting protocol. Pure."""
+"""For `lab try`: reads the behaviour of an application's client from its requests in RocketMQ's remoting protocol.
+
+Pure.
+"""
 
 import contextlib
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,6 @@
-"""What SEND_OK promises with the values in force, and the settings with which it would promise more. Pure.
+"""Derives from RocketMQ's settings which faults a message with SEND_OK survives, and which settings would be safer.
+
+Pure.
 
 The claims of a plan and the promise of a compose file both follow from it. The rules are those of
 DefaultMessageStore.calcNeedAckNums and CommitLog in 5.x, and of GroupTransferService in 4.9.

@@ -1,4 +1,6 @@
-"""What SEND_OK guarantees, given the values in force on a master (see `setting_values`). Pure.
+"""Computes from a RocketMQ master's settings how many copies, and which flush, precede its acknowledgement SEND_OK.
+
+`setting_values` gives the values in force. Pure.
 
 A setting that is missing among these values is one that the server does not have.
 """

@@ -1,4 +1,7 @@
-"""What the resolver says about RocketMQ's nodes: what their files get, and which values they then run with. Pure."""
+"""Computes from a test plan the properties in each RocketMQ node's file, and the values in force with the defaults.
+
+Pure.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Final

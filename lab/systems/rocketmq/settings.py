@@ -1,4 +1,4 @@
-"""The settings of Apache RocketMQ that the lab reasons about. `own_settings` has those of brokerlab's own nodes.
+"""Declares the settings of Apache RocketMQ that the lab interprets. `own_settings` has those of the built-in broker.
 
 The defaults are those of the classes BrokerConfig, MessageStoreConfig, NamesrvConfig and ControllerConfig.
 """

@@ -1,6 +1,6 @@
-"""The admin calls for topics: reading, listing, changing and deleting them, and taking a group out of service.
+"""RocketMQ's admin calls for topics: reading, listing, changing and deleting them, and taking a group out of service.
 
-Reads, lists and deletes the topics of applications, with RocketMQ's client on a client host.
+The topics of users' applications are read, listed and deleted with RocketMQ's client on a client host.
 """
 
 import asyncio

@@ -1,4 +1,6 @@
-"""Turns the status of one of RocketMQ's brokers into the view of the contract. Pure.
+"""Converts a RocketMQ broker's status into the broker-neutral `View`: its role, its term and its log positions.
+
+Pure.
 
 In master/slave mode, epochs take the place of terms, and the end that a slave acknowledged takes the place of the
 commit position.

@@ -1,4 +1,4 @@
-"""Presents the system of a system file to the lab, through the contract that all systems have."""
+"""Wraps a broker's Python adapter (system file) in `contract.System`, the interface that a test run uses."""
 
 import asyncio
 import contextlib

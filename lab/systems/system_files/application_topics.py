@@ -1,5 +1,7 @@
-"""Serves users' tests and programs through the methods of a system file: sends their messages, empties the cluster, and
-tells what the file knows about programs."""
+"""Serves tests of users' applications through a broker's Python adapter: sends messages and empties the cluster.
+
+It also passes on what that adapter, the system file, knows about connecting an application and about its requests.
+"""
 
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

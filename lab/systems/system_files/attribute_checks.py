@@ -1,4 +1,7 @@
-"""Checks the attributes and the roles that the class ``System`` of a system file declares."""
+"""Validates the attributes and node roles that the class ``System`` of a broker's Python adapter declares.
+
+Each mistake becomes a phrase for the error message.
+"""
 
 import dataclasses
 import graphlib

@@ -1,4 +1,7 @@
-"""Gives the nodes of a system file their versions and settings, and lets them confirm these."""
+"""Applies the version and settings of a rolling upgrade to each node, through the broker's Python adapter.
+
+It then lets the nodes confirm them.
+"""
 
 import re
 from collections.abc import Awaitable, Callable, Mapping

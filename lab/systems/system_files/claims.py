@@ -1,4 +1,7 @@
-"""Makes the `Claims` of a system from what its system file says. The lab has verified none of it."""
+"""Converts the guarantees that a broker's Python adapter (system file) states into the `Claims` that judge a run.
+
+The lab has verified none of them.
+"""
 
 from collections.abc import Mapping
 from typing import Final, cast

@@ -1,4 +1,6 @@
-"""Keeps a system with its own consumer from inheriting `keeps_progress` and `can_reject`, which describe another one.
+"""Keeps a user's subclass of a shipped broker adapter from inheriting guarantees about a consumer that it has replaced.
+
+These are `keeps_progress` and `can_reject`.
 
 The result of a user's promise() does not show whether the file has set them or has passed on a shipped system's values.
 So the shipped systems leave both out while they answer for such a file.

@@ -1,4 +1,4 @@
-"""What the first event of a history says about a system that has a system file. All of it is the file's claim."""
+"""Builds the header of a run's history from what the broker's Python adapter (system file) states, unverified."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

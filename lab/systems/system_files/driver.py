@@ -1,4 +1,4 @@
-"""The driver of every system that a system file describes."""
+"""The `Driver` classes for brokers that a Python adapter (system file) describes, whether shipped or a user's own."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache

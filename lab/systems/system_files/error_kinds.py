@@ -1,4 +1,4 @@
-"""Tells an error that a server has answered from one that stands for no answer, for any client library.
+"""Tells a server's error response from a timeout or a lost connection, for the exceptions of any client library.
 
 Many libraries derive their timeouts and connection errors from none of Python's, so the names of the classes count.
 """

@@ -1,4 +1,4 @@
-"""Implements the ability ``extents`` with the client of a system file."""
+"""Reads the offset range and message count of each queue under test, with the client of the broker's Python adapter."""
 
 from collections.abc import Callable, Sequence
 from itertools import groupby

@@ -1,4 +1,4 @@
-"""Words the exceptions and the wrong results of a system file, with the file's name and line."""
+"""Turns an exception or a wrong result of a broker's Python adapter (system file) into a message with file and line."""
 
 import ast
 import re

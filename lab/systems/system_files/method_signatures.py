@@ -1,4 +1,4 @@
-"""The methods that a system file and its clients implement, each with the names of its arguments."""
+"""Lists the methods and argument names that a broker's Python adapter (system file) and its clients implement."""
 
 from typing import Final
 

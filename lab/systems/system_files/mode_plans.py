@@ -1,4 +1,4 @@
-"""What a mode means for the plans of a system that has a system file."""
+"""Fits a test plan's version, node counts and settings to the topology that --mode selects, for all but RocketMQ."""
 
 import dataclasses
 from collections.abc import Iterator, Sequence

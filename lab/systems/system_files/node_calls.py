@@ -1,4 +1,4 @@
-"""Calls the methods of a system file that ask or change one node."""
+"""Runs the methods of a broker's Python adapter (system file) that query or change one node, in that node's network."""
 
 import inspect
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""What a system file may define beside the members that `lab.systems.system_files.api` demands.
+"""The optional attributes and methods of a broker's Python adapter (system file); `api` has the required ones.
 
 The lab looks for each of these by its name, so no class has to implement a whole protocol. Their docstrings are
 published in docs/reference/system-files.md. A method that talks to a node may block, or be a coroutine.

@@ -1,4 +1,4 @@
-"""Implements the abilities ``pending`` and ``end_sessions`` with the methods of those names in a system file."""
+"""Asks a broker's Python adapter (system file) for a topic's unacknowledged messages, and ends consumers' sessions."""
 
 import contextlib
 import math

@@ -1,4 +1,7 @@
-"""Checks of plans whose system has a system file: keys that only RocketMQ has, and refused faults."""
+"""Validates and completes a test plan against its broker's Python adapter (system file): roles, settings and faults.
+
+Keys that only RocketMQ has are mistakes here.
+"""
 
 import re
 from collections.abc import Iterator, Mapping

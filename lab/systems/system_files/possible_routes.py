@@ -1,4 +1,4 @@
-"""Limits the filters and the consumer groups of a plan to what its system file can do."""
+"""Reduces a test plan's message filters and consumer groups to those that the broker's adapter supports."""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""Turns the `Program` of a system file into the command of a node, and finds the faults that cannot reach it."""
+"""Builds a node's start command from the `Program` that a broker's adapter returns, and lists faults that cannot work.
+
+The adapter is a system file: see `api`.
+"""
 
 import os
 import shlex

@@ -1,4 +1,7 @@
-"""Checks the `Promise` that a system file has returned. Each mistake is the end of a sentence about promise()."""
+"""Validates the guarantees that the method promise() of a broker's Python adapter (system file) has returned.
+
+Each mistake is the end of a sentence about promise().
+"""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final

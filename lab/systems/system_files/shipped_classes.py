@@ -1,4 +1,4 @@
-"""Gives a user's system file the class of a shipped system to inherit from."""
+"""Lets a user's broker adapter (system file) inherit from the lab's own adapter for Kafka, NATS, RabbitMQ or Valkey."""
 
 from importlib import import_module
 from typing import Any

@@ -1,4 +1,4 @@
-"""Reads and executes a user's Python file: a system file or a workload file."""
+"""Reads and executes a user's Python file that defines a broker adapter (system file) or a workload."""
 
 import hashlib
 import sys

@@ -1,4 +1,4 @@
-"""Tells by status() whether a broker runs, for a system file whose `Program` has no ping."""
+"""Detects that a broker node is up by calling its adapter's status(), if the adapter defines no ping for its port."""
 
 from collections.abc import Awaitable, Callable
 

@@ -1,4 +1,4 @@
-"""Loads a system file, and gives the lab its checked attributes, settings and promise."""
+"""Loads a system file, the Python adapter for one broker, and validates its attributes, settings and guarantees."""
 
 import contextlib
 import copy

@@ -1,4 +1,4 @@
-"""The first plan for a system, and the first system file, which `lab new --system` writes."""
+"""Generates the starter test plan and the starter broker adapter (system file) that `lab new --system` writes."""
 
 import ast
 import os

@@ -1,4 +1,4 @@
-"""Changes the topics of a system file, and tells which changes cannot work with a plan's settings."""
+"""Alters a topic during a test through the broker's Python adapter, and says which changes cannot work."""
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, Final

@@ -1,5 +1,8 @@
-"""Accepts the numbers that a system file returns. Some client libraries use subclasses of int and float for them, which
-the lab can neither write into a history nor send to another process."""
+"""Converts the numbers that a broker's Python adapter (system file) returns to plain int and float.
+
+Some client libraries use subclasses of these, which the lab can neither write into a history nor send to another
+process.
+"""
 
 import dataclasses
 from collections.abc import Iterable

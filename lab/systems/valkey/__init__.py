@@ -1,1 +1,4 @@
-"""Valkey: its system file, which is executed by its path like that of a user, and its download."""
+"""Valkey and Redis under test: downloads, configures, starts and queries their servers, and makes their clients.
+
+The entry point is `system.py`, which the lab executes by its path, as it does a user's own adapter.
+"""

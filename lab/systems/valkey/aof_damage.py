@@ -1,4 +1,4 @@
-"""The evidence of the defects that follow from a torn write to the append-only file."""
+"""Recognizes in a failed run the Valkey bugs that follow from a torn write to the append-only file."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The driver of Valkey with Sentinel."""
+"""Valkey's `Driver`: knows its start-up errors, and which settings of a test plan would load or run other code."""
 
 from typing import Final
 

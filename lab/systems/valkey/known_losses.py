@@ -1,6 +1,6 @@
-"""The known losses of Valkey. `make reference` writes them into docs/reference/defects.md.
+"""Lists Valkey's known bugs and pitfalls, such as message losses, and recognizes them in the logs of a failed run.
 
-They include defects from the tracker of Valkey, with the evidence of each.
+They include defects from Valkey's tracker. `make reference` writes them into docs/reference/defects.md.
 """
 
 import itertools

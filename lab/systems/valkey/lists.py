@@ -1,4 +1,4 @@
-"""Lists as job queues: the lab's workers, and what a server tells about the lists of any program.
+"""Uses Valkey's lists as job queues: the test's workers, and queries for the jobs in any application's lists.
 
 A worker with BLMOVE keeps its job in a processing list of its own until it is done, and renews a heartbeat key. Any
 worker returns the jobs of those whose heartbeat has expired.

@@ -1,4 +1,4 @@
-"""The workload lock: a lock by SET NX, which only its holder deletes. It never expires."""
+"""A distributed-lock workload for Valkey: a lock by SET NX, which only its holder deletes. It never expires."""
 
 from collections.abc import Generator
 from typing import Any, Final

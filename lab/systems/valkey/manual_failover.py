@@ -1,4 +1,4 @@
-"""Does the work of an operator for replicas without Sentinels.
+"""Fails Valkey over without Sentinels, as an operator would: promotes a replica and points the other servers at it.
 
 Each server's configuration includes a role file, which lists all masters so far and has the line `replicaof`. A
 promotion rewrites the files of all servers, so one that restarts follows the new master. For those that run, this

@@ -1,4 +1,4 @@
-"""The topologies of Valkey and Redis."""
+"""Declares the topologies of Valkey and Redis that --mode selects, such as with or without Sentinels."""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""Turns a plan's cluster.node_values into the ids, passwords and command names of servers and Sentinels."""
+"""Gives Valkey's servers and Sentinels the ids, passwords and renamed commands that a plan's cluster.node_values sets.
+
+With these, a test reproduces the mistakes of a user's cluster, such as passwords that do not match.
+"""
 
 from collections.abc import Iterator
 from typing import Final

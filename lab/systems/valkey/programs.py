@@ -1,4 +1,7 @@
-"""Users' programs on Valkey: their variables, and what their commands show of them. Pure."""
+"""For `lab try`: gives a user's application Valkey's address, and reads its client's behaviour from its commands.
+
+The address goes into environment variables. Pure.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What an acknowledgement of Valkey promises with the settings in force."""
+"""Derives from Valkey's settings which faults an acknowledged message survives, and how long a failover may take."""
 
 from dataclasses import replace
 from typing import Final

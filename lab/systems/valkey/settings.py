@@ -1,4 +1,4 @@
-"""The settings of Valkey and Redis that the lab reasons about: those of the servers, the Sentinels and the clients."""
+"""Declares the settings of Valkey and Redis servers, Sentinels and clients that the lab interprets, with defaults."""
 
 import re
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""The compose drivers, by which the lab recognizes and tests the brokers of a compose file."""
+"""Lists the compose drivers: each recognizes one broker product in a user's Docker Compose file, and tests it there."""
 
 from lab.plan.system_names import ENTRIES
 from lab.systems.compose.drivers.interface import ComposeDriver

@@ -1,4 +1,4 @@
-"""What several drivers need from the definitions of services: mounted files, given passwords, and places for advice."""
+"""Helpers that read mounted files and passwords from a Docker Compose service, and word where to change a setting."""
 
 import itertools
 import os

@@ -1,4 +1,4 @@
-"""What a compose driver is: the knowledge of one product that the lab needs to test it in a user's containers.
+"""The interface of a compose driver, which recognizes one broker product in a user's containers and connects to it.
 
 The lab starts a compose file once to survey it. It offers each listening port to `ComposeDriver.recognize`, and hands
 what was recognized to `ComposeDriver.survey`. From the resulting `Survey`, which is plain data, `ComposeDriver.system`

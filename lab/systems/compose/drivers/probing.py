@@ -1,4 +1,4 @@
-"""What several drivers need in a survey: a first exchange with an unknown port, and which services are real servers."""
+"""Helpers for identifying a running container: probe an unknown port, and tell a real broker from a proxy."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""The driver for Apache Kafka, with controllers (KRaft) or with ZooKeeper."""
+"""Recognizes Apache Kafka, with KRaft or ZooKeeper, among the running services of a user's Docker Compose file."""
 
 import re
 from collections.abc import Mapping, Sequence

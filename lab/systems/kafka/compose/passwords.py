@@ -1,4 +1,4 @@
-"""Finds the users of a Kafka broker in the definition of its service."""
+"""Finds the user names and passwords of a Kafka broker in its Docker Compose service, so that the lab can log in."""
 
 import re
 from typing import Final

@@ -1,4 +1,4 @@
-"""Kafka in a user's containers: the shipped system, with their ids, listeners and passwords."""
+"""Adapts the lab's Kafka clients and status queries to a user's containers, with their ids, listeners and passwords."""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The producer, the members of the consumer group and the transactors, as a system file's contract needs them."""
+"""Python wrappers for Kafka's Java producer, consumer and transactional producer, which generate a test's load."""
 
 import itertools
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,6 @@
-"""The table [client] as the settings of Kafka's Java producer and consumer, and what follows from them.
+"""Splits a test plan's [client] settings between Kafka's Java producer and consumer, and checks them.
+
+It also derives whether retries may store duplicates, and how long a client may stay with a replaced leader.
 
 ``linger.ms`` goes to whichever of the two has that setting, and ``producer.request.timeout.ms`` to the producer alone.
 """

@@ -1,4 +1,4 @@
-"""The driver for NATS JetStream."""
+"""Recognizes NATS JetStream among the running services of a user's Docker Compose file, so that it can be tested."""
 
 import contextlib
 import http.client

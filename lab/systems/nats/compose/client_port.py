@@ -1,4 +1,4 @@
-"""Single requests to the JetStream API over a server's client port, for the survey and for the status of a node."""
+"""Single JetStream API requests over the client port, to identify a NATS server in a container and read its status."""
 
 import json
 import secrets

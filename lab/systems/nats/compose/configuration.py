@@ -1,4 +1,4 @@
-"""Reads the options and the configuration file of a NATS server: its users, and what no open port tells."""
+"""Reads the options and configuration file of a NATS container, for its users and the settings that no port reports."""
 
 import contextlib
 import re

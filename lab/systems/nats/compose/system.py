@@ -1,4 +1,4 @@
-"""NATS JetStream in a user's containers: the shipped system, with their ports, server names and passwords."""
+"""Adapts the lab's NATS clients and status queries to a user's containers, with their ports, names and passwords."""
 
 from collections.abc import Mapping
 from dataclasses import replace

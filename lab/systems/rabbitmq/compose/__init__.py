@@ -1,4 +1,7 @@
-"""The driver for RabbitMQ 3.10 to 4.2. It asks the nodes in Erlang, so it needs their cookie and no plugin."""
+"""Recognizes RabbitMQ 3.10 to 4.2 among the running services of a user's Docker Compose file.
+
+It asks the nodes in Erlang, so it needs their cookie and no plugin.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

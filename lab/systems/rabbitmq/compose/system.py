@@ -1,4 +1,4 @@
-"""A surveyed cluster of RabbitMQ as a `MessageSystem`: the shipped system file, with the user's names and passwords."""
+"""Adapts the lab's RabbitMQ clients and status queries to a user's containers, with their names and passwords."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

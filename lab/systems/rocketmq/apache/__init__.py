@@ -1,1 +1,1 @@
-"""Releases of Apache RocketMQ: their programs, their admin ports and the files of their stores."""
+"""Runs and observes Apache's releases of RocketMQ: their JVMs, admin ports and store files, and their known bugs."""

@@ -1,4 +1,6 @@
-"""The known losses of RocketMQ. `make reference` writes them into docs/reference/defects.md.
+"""Lists RocketMQ's known bugs and pitfalls, such as message losses, for `lab defects` and to explain failed runs.
+
+`make reference` writes them into docs/reference/defects.md.
 
 Two rarer defects have no entry, since no plan reproduces them. In 5.5.0, an elected master never serves if a slave
 connects during its change of role. In 5.3.3, a DLedger follower stays behind after late requests.

@@ -1,4 +1,4 @@
-"""The defects by which a failover keeps the progress of delays, transactions or consumers without the messages."""
+"""Recognizes RocketMQ's bugs in which a failover keeps delay, transaction or consumer progress without the messages."""
 
 import re
 from collections import Counter

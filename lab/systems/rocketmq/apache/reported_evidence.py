@@ -1,4 +1,4 @@
-"""Recognizes the defects of `reported_defects`. Each function returns the evidence of its defect, or None.
+"""Recognizes in a failed run the RocketMQ bugs that `reported_defects` lists. Each function returns evidence or None.
 
 Several of them leave the same symptom, such as a redelivery. So each function also demands
 the step that leads to it.

@@ -1,4 +1,4 @@
-"""The defect by which a start after an orderly stop leaves one record out of its consume queue, and its evidence.
+"""Recognizes the RocketMQ bug in which a start after an orderly stop leaves one record out of its consume queue.
 
 A broker logs every entry that it puts at a wrong position, whatever the cause. So the first such line must come from
 the recovery itself, and be about the queue of the first record that was not confirmed.

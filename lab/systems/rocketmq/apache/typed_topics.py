@@ -1,4 +1,4 @@
-"""The defect by which slaves of 5.3.2 and 5.3.3 lose their topics once one topic has an attribute."""
+"""Recognizes the bug in which slaves of RocketMQ 5.3.2 and 5.3.3 lose their topics once one topic has an attribute."""
 
 import math
 import re

@@ -1,4 +1,4 @@
-"""The known defects of the start with files that a crash has left incomplete, and the functions that recognize them."""
+"""Describes and recognizes RocketMQ's known bugs when a broker starts with files that a crash has left incomplete."""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,1 +1,1 @@
-"""Starts and configures the built-in brokers of the package `nodes`."""
+"""Starts and configures the built-in broker: brokerlab's own RocketMQ-compatible servers, in the package `nodes`."""

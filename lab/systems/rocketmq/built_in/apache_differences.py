@@ -1,4 +1,7 @@
-"""Where Apache's default release is weaker than our own nodes, for the same plan. Pure."""
+"""Lists where Apache RocketMQ's default release guarantees less than the built-in broker, for the same test plan.
+
+Pure.
+"""
 
 from collections.abc import Iterator
 from typing import Final

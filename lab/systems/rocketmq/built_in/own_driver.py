@@ -1,4 +1,4 @@
-"""The driver of brokerlab's own nodes."""
+"""The `Driver` of brokerlab's built-in RocketMQ-compatible broker: checks a test plan and builds its cluster."""
 
 from collections.abc import Iterator
 from pathlib import Path

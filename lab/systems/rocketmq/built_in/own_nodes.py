@@ -1,5 +1,7 @@
-"""Brokerlab's own nodes as a system under test: property files in RocketMQ's format, ``python -m nodes``, private
-status requests."""
+"""Configures, starts and queries the nodes of brokerlab's built-in RocketMQ-compatible broker in a test run.
+
+They read property files in RocketMQ's format, run as ``python -m nodes``, and answer private status requests.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Collection, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The code that brokerlab's own nodes run if a plan names a version: this release, or the folder of another one."""
+"""Finds the code and the command of the built-in broker for a version: this brokerlab, or the folder of another one."""
 
 import sys
 from pathlib import Path

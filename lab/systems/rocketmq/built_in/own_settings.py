@@ -1,4 +1,4 @@
-"""The settings of brokerlab's own nodes that the lab reasons about, with the defaults and spellings of their loader."""
+"""Declares the built-in broker's settings that the lab interprets, with the defaults and spellings of its loader."""
 
 from dataclasses import fields, replace
 from functools import cache

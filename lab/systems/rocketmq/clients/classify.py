@@ -1,4 +1,4 @@
-"""Classifies RocketMQ's answers as the outcomes of a history: ok, fail (certainly did not happen), info (unknown).
+"""Classifies RocketMQ's responses as the outcomes of a history: ok, fail (certainly did not happen), info (unknown).
 
 `nodes.client.outcomes` alone decides what a response code proves. This module translates the result of a whole
 operation into an event of the history. Only SEND_OK is a guarantee. Its strength follows from what the configuration of

@@ -1,4 +1,4 @@
-"""The settings that a plan gives to brokerlab's own client library. Pure."""
+"""Builds the producer and consumer configurations of brokerlab's own RocketMQ client library from a test plan. Pure."""
 
 import math
 from dataclasses import replace

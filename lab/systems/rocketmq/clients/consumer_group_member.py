@@ -1,5 +1,6 @@
-"""Records the events of a push consumer, a member of the consumer group; its pulls and its handler calls are separate
-processes.
+"""Records a RocketMQ push consumer's pulls, handler calls and commits in the history of a test run.
+
+The consumer is a member of the consumer group. Its pulls and its handler calls are separate processes of the history.
 
 A push consumer pulls and handles by itself, and reports events through hooks. A pull or a handler call is recorded,
 both invocation and completion, when it has ended. Its result is certain, and so is that it ended after what it returned

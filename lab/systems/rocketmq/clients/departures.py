@@ -1,4 +1,7 @@
-"""Where a plan's clients of RocketMQ depart from the defaults of their library. Pure."""
+"""Lists the options in which a test's RocketMQ clients differ from their library's defaults, for the run's report.
+
+Pure.
+"""
 
 import math
 from dataclasses import fields

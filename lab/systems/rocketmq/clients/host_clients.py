@@ -1,4 +1,4 @@
-"""The clients of one host, with our own library."""
+"""Creates the producers and consumers of one load-generating host, with brokerlab's own RocketMQ client library."""
 
 import dataclasses
 from collections.abc import Iterator

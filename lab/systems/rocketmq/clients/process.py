@@ -1,6 +1,7 @@
-"""A logical client with brokerlab's own client library. Another library overrides `producer` and `puller`.
+"""One logical client of a test (a Jepsen process): sends to and reads from RocketMQ, and records each outcome.
 
-A retired process keeps only the cached route, as an application that is restarted with it.
+It uses brokerlab's own client library; another library overrides `producer` and `puller`. A retired process keeps only
+the cached route, as an application that is restarted with it.
 """
 
 import asyncio

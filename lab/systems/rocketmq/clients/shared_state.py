@@ -1,4 +1,7 @@
-"""What the clients of all hosts know together. It takes the place of an application's database."""
+"""A file in which the test clients of all hosts note which messages are committed, rolled back or acknowledged.
+
+It takes the place of an application's database.
+"""
 
 import os
 import threading

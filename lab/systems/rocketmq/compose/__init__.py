@@ -1,4 +1,7 @@
-"""The driver for Apache RocketMQ 4.9 and 5.x: masters and slaves, DLedger groups, and groups with controllers."""
+"""Recognizes Apache RocketMQ 4.9 and 5.x among the running services of a user's Docker Compose file.
+
+It knows masters and slaves, DLedger groups, and groups with controllers.
+"""
 
 import asyncio
 from collections.abc import Mapping, Sequence

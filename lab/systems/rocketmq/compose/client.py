@@ -1,4 +1,4 @@
-"""brokerlab's own client library of RocketMQ as the `Client` of a system file."""
+"""The test client for RocketMQ in a user's Docker Compose file, on brokerlab's own client library."""
 
 import asyncio
 from collections.abc import Sequence

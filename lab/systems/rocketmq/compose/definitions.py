@@ -1,4 +1,4 @@
-"""Reads from the definitions of RocketMQ's services what no node tells: access keys, and where settings are written."""
+"""Reads from RocketMQ's Docker Compose services what no node reports: access keys, and where settings are written."""
 
 import contextlib
 import json

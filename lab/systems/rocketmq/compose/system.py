@@ -1,4 +1,4 @@
-"""A surveyed cluster of RocketMQ as a `MessageSystem`.
+"""Creates topics, queries nodes and makes clients for a RocketMQ cluster that runs from a user's Docker Compose file.
 
 A partition is one queue of one broker group; the partitions of a topic are dealt out to the groups in turn.
 """

@@ -1,1 +1,1 @@
-"""The checks of a plan that only RocketMQ needs; `checks` lists them."""
+"""Validates a test plan for RocketMQ before anything starts; `checks` lists the validations."""

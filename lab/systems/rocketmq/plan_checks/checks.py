@@ -1,6 +1,7 @@
-"""The list of RocketMQ's checks that need nothing but the plan.
+"""Validates the broker groups, name servers and clients of a RocketMQ test plan, and lists all such validations.
 
-Checks the sizes and the replication of RocketMQ's broker groups, and that name servers remember running brokers.
+They need nothing but the plan. Those in this file check the sizes and the replication of the groups, that name servers
+remember running brokers, and that the client can run the workload.
 """
 
 import zipfile

@@ -1,4 +1,4 @@
-"""The faults that RocketMQ does not allow, by its replication mode and by whose nodes run."""
+"""Refuses the faults in a test plan that RocketMQ cannot have, given its replication mode and its implementation."""
 
 from collections.abc import Sequence
 from typing import Final

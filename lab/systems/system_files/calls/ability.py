@@ -1,4 +1,7 @@
-"""Presents a workload without messages to the run."""
+"""Connects a key-value workload, such as a register or a lock, to a test run: makes its clients and runs single calls.
+
+The run sees it as `contract.Calls`.
+"""
 
 import itertools
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""One client of a workload without messages, with time limits for its calls."""
+"""One client connection of a key-value workload, such as a register or a lock, with a time limit for each call."""
 
 import contextlib
 from collections.abc import Callable

@@ -1,4 +1,7 @@
-"""Reads the final state of a workload without messages, as `lab.load.workloads.final_state` has planned it."""
+"""Makes the final reads of a key-value workload, such as a register or a lock, at every node after the faults.
+
+`lab.load.workloads.final_state` plans them.
+"""
 
 import asyncio
 from collections import Counter, deque

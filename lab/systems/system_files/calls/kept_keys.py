@@ -1,4 +1,6 @@
-"""Keeps state across every fault: during the load, the lab changes further keys once, and leaves them for the end.
+"""Changes extra keys once during a key-value workload and leaves them alone, so that the final read shows a lost write.
+
+Every fault thus meets some state that must last.
 
 The clients soon overwrite their values, take their jobs and release their locks, so a loss of those may leave no trace.
 """

@@ -1,4 +1,7 @@
-"""Checks and completes the workload of a plan with what only its executed files know."""
+"""Validates a test plan's workload, such as a register or a lock, against the Python file that defines it.
+
+It also chooses a default workload for a system that cannot send messages.
+"""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Records and counts the operations of one client thread of a workload without messages."""
+"""Records in the history, and counts, the operations of one client of a key-value workload, such as a register."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""Tries the operations of a workload without messages for `lab try-system`. No model judges their results."""
+"""For `lab try-system`: runs the operations of a key-value workload as a smoke test. No model judges their results."""
 
 import itertools
 import time

@@ -1,4 +1,4 @@
-"""Checks that the arguments and results of a workload's operations fit into a history."""
+"""Checks that the arguments and results of a workload's operations can be written to the history as JSON."""
 
 import json
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Loads a workload without messages, and checks its members."""
+"""Loads a key-value workload, such as a register or a lock, from its Python file, and validates its members."""
 
 import inspect
 import re

@@ -1,1 +1,1 @@
-"""Runs the lab's load through the clients that a system file makes."""
+"""Generates a test's messaging load with the clients that a broker's Python adapter (system file) creates."""

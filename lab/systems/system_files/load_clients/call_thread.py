@@ -1,4 +1,4 @@
-"""Runs the code of a system file in a thread of its own, so that a call that blocks or hangs holds up nothing else."""
+"""Runs the code of a broker's Python adapter in a thread of its own, so that a hung call holds up nothing else."""
 
 import asyncio
 import contextlib

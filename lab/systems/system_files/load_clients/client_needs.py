@@ -1,4 +1,4 @@
-"""Says which needs of workloads the clients of a system file cannot meet."""
+"""Lists the workload features that the clients of a broker's Python adapter lack, each with the reason."""
 
 from typing import Any, Final
 

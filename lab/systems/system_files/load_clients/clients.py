@@ -1,4 +1,4 @@
-"""The logical clients of a system that has a system file."""
+"""The test clients (Jepsen processes) that send and read through a broker's Python adapter, and record each outcome."""
 
 import asyncio
 import contextlib

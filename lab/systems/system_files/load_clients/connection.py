@@ -1,4 +1,4 @@
-"""One client of a system file, with time limits for its calls and checks of their results."""
+"""Wraps one client of a broker's Python adapter (system file), with a time limit and a result check for each call."""
 
 import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence

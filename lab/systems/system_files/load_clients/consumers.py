@@ -1,4 +1,4 @@
-"""The members of the consumer group of a system that has a system file: they receive, handle and acknowledge."""
+"""The consumer group members of a test: they receive, handle and acknowledge through the broker's Python adapter."""
 
 import asyncio
 import contextlib

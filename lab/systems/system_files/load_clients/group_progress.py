@@ -1,4 +1,4 @@
-"""Waits until the consumer group of a system file will get nothing more, and says whether that is proven.
+"""At the end of a test, waits until its consumer group will get no more messages, and says whether that is proven.
 
 A system file does not tell a group's offsets, and the members run in several workers, which may have been killed. So
 the proof is taken from the workers' journals, which are also what the checkers will see.

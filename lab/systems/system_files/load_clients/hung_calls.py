@@ -1,4 +1,4 @@
-"""Records the calls of a system file's clients that did not return, so that a result can name them."""
+"""Records in the history each call of a test client that never returned, so that the run's result can name it."""
 
 from checkers.facts.service.hung_clients import CLIENT_HUNG
 from lab.load.workloads.client_process import WorkerContext

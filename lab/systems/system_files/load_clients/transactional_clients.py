@@ -1,4 +1,4 @@
-"""The clients of a system file for the workloads transactions and pipeline."""
+"""Creates one host's test clients for the workloads `transactions` and `pipeline`, from the broker's Python adapter."""
 
 import asyncio
 import contextlib

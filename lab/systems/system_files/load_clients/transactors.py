@@ -1,4 +1,4 @@
-"""The transactors of a system file, with time limits for their calls and checks of their results."""
+"""Wraps the transactional producer of a broker's Python adapter, with a time limit and a result check for each call."""
 
 import asyncio
 import contextlib

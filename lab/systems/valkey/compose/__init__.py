@@ -1,4 +1,4 @@
-"""The driver for Valkey and Redis: a master, its replicas, and Sentinels if the file has any."""
+"""Recognizes a Valkey or Redis master, its replicas and any Sentinels among the services of a Docker Compose file."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Valkey or Redis in a user's containers: the shipped system, with their ports, host names and passwords."""
+"""Adapts the lab's Valkey clients and status queries to a user's containers, with their ports, hosts and passwords."""
 
 import time
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""A simple consumer of the official client."""
+"""A test client that receives and acknowledges messages with the SimpleConsumer of RocketMQ 5's gRPC client."""
 
 import asyncio
 from collections.abc import Sequence

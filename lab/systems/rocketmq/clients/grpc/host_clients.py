@@ -1,4 +1,4 @@
-"""The clients of one host with RocketMQ 5's Python client."""
+"""Creates the producer and the consumers of one load-generating host, with RocketMQ 5's Python gRPC client."""
 
 from lab.load.workloads.clients import Host
 from lab.plan.schedules.threads import Thread

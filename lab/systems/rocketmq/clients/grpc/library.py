@@ -1,4 +1,4 @@
-"""Imports the official client, and runs its blocking calls in threads."""
+"""Imports RocketMQ 5's official Python gRPC client, and runs its blocking calls in threads."""
 
 import asyncio
 import importlib

@@ -1,4 +1,4 @@
-"""The producer of the official client. It repeats a failed request by itself."""
+"""A test producer on RocketMQ 5's official Python gRPC client, which repeats a failed request by itself."""
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager

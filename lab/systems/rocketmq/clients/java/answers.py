@@ -1,4 +1,6 @@
-"""Derives from the Java client's answers what certainly happened. Pure.
+"""Converts the results and exceptions of RocketMQ's Java client into success, certain failure or an unknown outcome.
+
+Pure.
 
 An answer of `Worker.java` contains what the client returned or threw, and every request of the operation that the
 client passed to its transport. (RocketMQ calls the interface RPCHook before it writes a request, in every version,

@@ -1,5 +1,7 @@
-"""The connection to the Java program: commands are written as lines, answers arrive in any order, and its end is
-noticed at once."""
+"""Talks over pipes to the JVM that runs RocketMQ's Java clients: one line for each command, responses in any order.
+
+The end of the JVM is noticed at once.
+"""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""The clients of one host with RocketMQ's Java library."""
+"""Creates the producers and consumers of one load-generating host, with RocketMQ's Java client library."""
 
 from collections.abc import Callable
 from functools import partial

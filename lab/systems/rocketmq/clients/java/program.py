@@ -1,4 +1,4 @@
-"""The Java program with the clients of one client host: its jars and classes, and its command line."""
+"""Compiles Worker.java, which runs a host's RocketMQ Java clients, against a release's jars, and builds its command."""
 
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A consumer that receives messages and acknowledges each, and records both."""
+"""The base class of a test consumer in RocketMQ's POP mode: receives and acknowledges messages, and records both."""
 
 import asyncio
 from abc import ABC, abstractmethod

@@ -1,4 +1,6 @@
-"""Sends normal, ordered, delayed and transactional messages, and answers check-backs.
+"""The base class of a RocketMQ test producer: sends normal, ordered, delayed and transactional messages.
+
+It also answers the broker's check-backs about open transactions.
 
 Each message is one `send` of the history. A library may repeat a failed request by itself, so a failed send may
 have happened.
