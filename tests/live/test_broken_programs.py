@@ -77,6 +77,7 @@ def test_a_program_behind_a_start_script_has_time_for_its_orderly_end(tmp_path: 
             "timeout 1h sh program; true",
             "setsid sh program; true",
             "sh program 2>&1 | tee log",
+            'sh program | (read first; echo $first; rest=$(cat); sleep 0.3; echo "$rest")',  # it outlives the program
         ):
             service = cluster.spawn("sh", "-c", script, handled=r"handled (\S+)", cwd=tmp_path)
             service.wait_for("ready")

@@ -43,6 +43,7 @@ class NodeProcess:
         self.is_program = is_program  # of a user; a start script may run it in another process group or session
         self._sessions: set[int] = set()
         self._asked: set[int] = set()  # the processes that were asked to end
+        self._output_pipes: set[str] = set()  # to which they wrote; a filter still reads one after its writer's end
         self.exited = asyncio.Event()
 
     @property
@@ -91,11 +92,14 @@ class NodeProcess:
         A filter such as `tee` reads another one's output; it must pass on the last lines, and then ends by itself.
         """
         members = self.find_members()
-        outputs = {_pipe_of(pid, fd) for pid in members for fd in (1, 2)} - {None}
-        mains = {pid for pid in members if _pipe_of(pid, 0) not in outputs and _has_only_shells_above(pid, members)}
+        self._output_pipes.update(pipe for pid in members for fd in (1, 2) if (pipe := _pipe_of(pid, fd)))
+        mains = {pid for pid in members if not self._is_filter(pid) and _has_only_shells_above(pid, members)}
         _send_to(sorted(mains - self._asked), self.ended_by or signal.SIGTERM)
         self._asked |= mains
         return bool(members)
+
+    def _is_filter(self, pid: int) -> bool:
+        return _pipe_of(pid, 0) in self._output_pipes
 
     def find_members(self) -> list[int]:
         """Return the running processes of a program: those of its session, and of the sessions that its descendants or
