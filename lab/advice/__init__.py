@@ -1,8 +1,9 @@
-"""What the lab says about a user's own files: the audit, the assessment and patches. No run needs any of it.
+"""Reads a user's broker configuration and says what it risks: `lab audit`, `lab assess`, and the patches they propose.
 
-`advisors` finds what is known for that about each broker, in its folder of `brokers`.
+The audit only reads files. The assessment also starts a copy of the cluster and injects failures. `lab run` needs
+neither. `advisors` finds what is known for that about each broker, in its folder of `brokers`.
 
-* `discovery`: finds the clusters in what a user names, with `config_parsing` and `formats`
-* `audit`: judges them without a run; `findings`: the types of what it says
-* `assessment`: tries the `events` on a copy; `patches`: writes the advice as a patch
+* `discovery`: finds the clusters in the files that a user names, with `config_parsing` and `formats`
+* `audit`: checks them without a run; `findings`: the types of what it reports
+* `assessment`: tries the failure scenarios of `events` on a copy; `patches`: writes the advice as a patch
 """

@@ -1,4 +1,4 @@
-"""What the audit and the assessment know of a system beyond its `Driver`, and the functions that find it by name."""
+"""The interface by which a broker plugs into `lab audit` and `lab assess` (`Advisor`), and its lookup by name."""
 
 import functools
 from abc import ABC, abstractmethod

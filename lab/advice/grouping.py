@@ -1,4 +1,4 @@
-"""Sorts values into groups."""
+"""Groups items by a key into a dictionary, in the order in which the keys first appear."""
 
 from collections.abc import Callable, Hashable, Iterable
 

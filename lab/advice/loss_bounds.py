@@ -1,4 +1,7 @@
-"""What the modules ``loss_bounds`` of the shipped systems share."""
+"""Helpers for all brokers' retention and size limits: list them as risks, and scale one down so that a test reaches it.
+
+The modules ``loss_bounds`` in `brokers` use them.
+"""
 
 import math
 import re

@@ -1,4 +1,4 @@
-"""What --accept excuses: a rule everywhere with ID, or in some topics with ID:PATTERN."""
+"""Implements `lab audit --accept`, which tolerates a rule everywhere (ID) or in some topics (ID:PATTERN)."""
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Audits one cluster: judges all its topics, groups those that are promised the same, and lists what was left out."""
+"""Audits one cluster: checks all its topics, groups those with equal guarantees, and lists what was not checked."""
 
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,4 +1,4 @@
-"""All rules of the audit, for the audit itself, for SARIF and for the manual."""
+"""Collects all rules of `lab audit` in one list, for the audit itself, for SARIF and for the manual."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,4 +1,4 @@
-"""Marks the findings that follow from running a cluster with one compose file, so that the screen says that once."""
+"""Marks the audit warnings that only follow from running a cluster in one compose file, to print that cause once."""
 
 from collections.abc import Iterable
 from dataclasses import replace

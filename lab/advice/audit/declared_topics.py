@@ -1,4 +1,6 @@
-"""Judges the topics that an application's source code declares. Pure.
+"""Audits the topics that an application's source code creates, with the replicas and settings that the code gives.
+
+Pure.
 
 A replicated topic replaces the assumed one with a single copy. A weak one is judged in addition to all others. The code
 may declare further topics that the lab does not see, so the result is never a pass by itself.

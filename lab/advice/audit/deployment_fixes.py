@@ -1,4 +1,4 @@
-"""The fixes for placement and storage, in the terms of the form in which an owner deploys the nodes. Pure."""
+"""Words the audit's fixes for node placement and storage to fit the deployment, such as Kubernetes or Compose. Pure."""
 
 from lab.advice.config_parsing.unwrapping import Form
 from lab.advice.events.placement import HOST

@@ -1,4 +1,7 @@
-"""The rules that report a kind of hazard, which each system names in the `Outlook` of its claims."""
+"""The class of audit rules that report a risky setting, such as a short retention, which a broker's own code has found.
+
+Each broker lists these risks as `Hazard` values in its `Outlook`.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace

@@ -1,4 +1,7 @@
-"""Judges one topic: forecasts each event, and applies the rules to it. Nothing runs."""
+"""Audits one topic: predicts the outcome of each failure scenario from its settings, and applies the rules.
+
+Nothing runs.
+"""
 
 import contextlib
 import functools

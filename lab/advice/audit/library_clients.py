@@ -1,4 +1,4 @@
-"""Judges a topic with the values that users' libraries and code give their clients, in those libraries' words."""
+"""Audits a topic with the client settings that users' libraries and code imply, and words fixes in their API."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace

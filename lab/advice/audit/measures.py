@@ -1,4 +1,7 @@
-"""What a cluster promises for one topic, as values that can be compared with those of another cluster. Pure."""
+"""Turns a topic's guarantees, such as its number of replicas, into values by which two configurations can be compared.
+
+`lab audit --baseline` uses them. Pure.
+"""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The result of an audit: groups of topics with their forecasts, the merged findings, the exit code and the JSON."""
+"""The result of `lab audit`: the predicted losses and outages per group of topics, the warnings, exit code and JSON."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace

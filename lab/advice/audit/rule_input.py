@@ -1,4 +1,4 @@
-"""What the rules of all systems check, and how they point at the user's files."""
+"""The input of an audit rule (one topic with its cluster's settings), and helpers that point a match at a line."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Writes findings as SARIF 2.1.0, which code hosts show beside the lines of a pull request."""
+"""Writes the results of `lab audit` as SARIF 2.1.0, which code hosts show beside the lines of a pull request."""
 
 import hashlib
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Tries the fixes that change a setting of the servers on all topics, since such a setting reaches them all."""
+"""Checks whether a server-wide setting that the audit advises for one topic would harm the cluster's other topics."""
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

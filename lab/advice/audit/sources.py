@@ -1,4 +1,7 @@
-"""Audits what `lab audit` is given, cluster by cluster. The files are read as `lab assess` reads them."""
+"""The entry point of `lab audit`: reads the folder, file or pipe that the user names, and audits each cluster in it.
+
+The files are read as `lab assess` reads them.
+"""
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, replace

@@ -1,4 +1,7 @@
-"""The rules that turn what was not judged into findings, so that `--accept` can excuse it. Pure."""
+"""Audit rules that report each thing that could not be checked, so that it is shown and `--accept` can tolerate it.
+
+Pure.
+"""
 
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,4 +1,7 @@
-"""Rules about the version and the mode of a whole cluster. Pure."""
+"""Audit rules about a cluster's broker version and topology: known bugs, unsafe operator steps and deprecations.
+
+Pure.
+"""
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace

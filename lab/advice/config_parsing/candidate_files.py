@@ -1,4 +1,4 @@
-"""Tells by their names which files may hold settings."""
+"""Picks, by their names, those of a user's files that may hold a broker's configuration."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Describes Celery as a library of a system, and tells which of its brokers an application uses."""
+"""Lets `lab audit` recognize Celery in an application, and tell which message broker it is set up to use."""
 
 from collections.abc import Callable
 from typing import Final

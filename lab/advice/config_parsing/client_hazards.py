@@ -1,4 +1,7 @@
-"""The hazards of the settings that users' libraries have in every system, and that only the audit knows."""
+"""Finds the risky client settings that libraries have for every broker, such as giving up on a failed message.
+
+Only `lab audit` knows these settings; no test run applies them.
+"""
 
 from collections.abc import Iterator
 

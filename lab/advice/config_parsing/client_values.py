@@ -1,4 +1,4 @@
-"""What the audit knows about a user's client beyond the settings of its files: its library and its source code."""
+"""Types for the client settings that `lab audit` infers from an application's library defaults and source code."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

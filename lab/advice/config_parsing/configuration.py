@@ -1,4 +1,4 @@
-"""A user's cluster as the lab will build it, with all that differs from the user's files or that these do not say."""
+"""The result of reading a user's files: the cluster to audit or test, with what the lab had to assume or change."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

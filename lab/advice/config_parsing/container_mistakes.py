@@ -1,4 +1,4 @@
-"""Compares the containers of one cluster with each other: their stores, their names and the secret that joins them."""
+"""Finds setup mistakes among a cluster's containers, by comparing their stores, their names and their shared secret."""
 
 import posixpath
 from collections import Counter

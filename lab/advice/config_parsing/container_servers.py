@@ -1,4 +1,7 @@
-"""A broker in a container, as each system's module `manifests` describes it from the container's `Start`."""
+"""Types by which each broker recognizes its container images, and describes the server that such a container runs.
+
+Each broker's package `manifests` fills them from the container's `Start`.
+"""
 
 import posixpath
 import re

@@ -1,4 +1,7 @@
-"""How a system shows in files that its reader does not parse, such as charts, templates and Terraform."""
+"""Types for the patterns that spot a broker in files which the audit cannot parse, such as Helm charts and Terraform.
+
+Each broker has its patterns in its own module ``detection_patterns``.
+"""
 
 import re
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence

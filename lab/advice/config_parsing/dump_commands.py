@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 
 class DumpCommand(NamedTuple):
-    """One command of `Product.dump_commands`. The user replaces HOST, CONTROLLER and CLUSTER in it."""
+    """One command of `Advisor.dump_commands`. The user replaces HOST, CONTROLLER and CLUSTER in it."""
 
     command: str
     file: str  # a name for its output, which is recognized under any other, too

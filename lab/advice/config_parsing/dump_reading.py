@@ -1,4 +1,7 @@
-"""What the readers of dumps share. A dump is the output of the `Product.dump_commands` for one running cluster."""
+"""Shared code for parsing a dump: the saved output of the admin commands that show a running cluster's settings.
+
+`Advisor.dump_commands` lists those commands.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path

@@ -1,4 +1,7 @@
-"""What a system tells about changing a setting: how users' files spell it, and what a running cluster needs."""
+"""Types by which each broker tells the patch writer how a setting is spelled in files, and changed in a live cluster.
+
+Each broker fills them in its own module ``editing``.
+"""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

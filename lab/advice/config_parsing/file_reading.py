@@ -1,7 +1,8 @@
-"""What all readers of users' configuration files share. Each system has its reader in its folder (`Product.reader`).
+"""Collects the settings parsed from a user's configuration files into a test plan, and notes each one not applied.
 
-A reader parses files into entries and hands them to a `Reading`. There each entry is applied, replaced, left out or
-refused, and the `ledger` names those that the reader has not handed over. Only values that were applied are ever shown.
+Each broker has a reader in its folder (`Advisor.reader`), which parses files into entries and hands them to a
+`Reading`. There each entry is applied, replaced, left out or refused, and the `ledger` names those that the reader has
+not handed over. Only values that were applied are ever shown.
 """
 
 import copy

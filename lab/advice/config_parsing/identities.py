@@ -1,5 +1,4 @@
-"""Finds the nodes to which a user's files give the same id, and numbers values so that the lab can replace them one to
-one.
+"""Finds nodes that have the same id in a user's files, and maps ids to numbers so that a test can reproduce the clash.
 
 One native file for several nodes is a sample. An id therefore repeats only in several files, or in the replicas of a
 workload that all get the same line.

@@ -1,4 +1,4 @@
-"""Finds the file that a server's file includes."""
+"""Resolves an include directive in a server's configuration file to one of the files that the user has given."""
 
 from pathlib import Path
 

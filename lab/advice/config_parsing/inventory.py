@@ -1,4 +1,7 @@
-"""What a reader finds in a user's files beyond the one cluster and the one topic that the lab builds."""
+"""Lists all topics, clients and per-node values found in a user's files, so that `lab audit` can check each of them.
+
+A test plan itself holds only one cluster and one topic.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping, Sequence

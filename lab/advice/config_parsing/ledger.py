@@ -1,4 +1,4 @@
-"""Accounts for each entry of the files that a reader parses, so that none is dropped without a word.
+"""Tracks every setting (entry) parsed from a user's files, so that the audit reports each one that it has not checked.
 
 An entry is *judged*, *known to be irrelevant*, or *not judged*. A reader enters all that it parses into the `Ledger`,
 and an entry of the first two kinds is then settled. Whatever is still open when the reader is done is not judged. A

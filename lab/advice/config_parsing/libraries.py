@@ -1,4 +1,4 @@
-"""How a system describes the client libraries of its users: their defaults, their options and their unsafe calls.
+"""Types that describe a broker's client libraries to `lab audit`: their defaults, options and unsafe calls.
 
 Each system has its `Library` values in its module ``libraries``, and its `Advisor` has them.
 """

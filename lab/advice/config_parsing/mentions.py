@@ -1,4 +1,7 @@
-"""Patterns for the commands, resources and variables that concern a cluster, and that no reader may have taken."""
+"""Builds the patterns that spot scripts, Terraform and variables which change a cluster, so the audit can list them.
+
+They match commands, resources and variables whose effect the parsing of configuration files may have missed.
+"""
 
 from enum import Enum, auto
 from typing import Final, NamedTuple

@@ -1,4 +1,4 @@
-"""Which values of a user's file the lab may give to a server, and may show."""
+"""Decides which keys and values of a user's file are safe to pass to a test server, and to print."""
 
 import re
 from typing import Final

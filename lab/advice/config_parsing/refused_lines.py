@@ -1,4 +1,6 @@
-"""Lines with which a server does not start. Each system's `start_checks` finds those of the settings that it declares.
+"""Helpers for reporting the configuration lines with which a server refuses to start.
+
+Each broker's `start_checks` finds such lines among the settings that it declares.
 
 A problem is a clause that names only declared keys. It quotes nothing else of a line, which may hold a secret.
 """

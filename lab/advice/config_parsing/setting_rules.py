@@ -1,4 +1,7 @@
-"""How a reader says what becomes of each setting of a file: replaced, left out, judged or irrelevant."""
+"""Patterns that sort the settings of a user's file into four kinds: replaced, left out, checked or irrelevant.
+
+Each broker has such `Rules` for each kind of its files.
+"""
 
 import difflib
 import re

@@ -1,4 +1,7 @@
-"""Builds the rules of ast-grep for each `SourceRule`. They are plain values, so this needs no parser."""
+"""Builds the ast-grep queries with which `lab audit` finds unsafe client calls in an application's source code.
+
+Each `SourceRule` has such queries. They are plain values, so this needs no parser.
+"""
 
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Gives a reader the properties of a Spring Boot application, and notes which of its profiles count."""
+"""Collects the properties of each Spring Boot application in a user's files, and notes which of its profiles apply."""
 
 import re
 from collections.abc import Collection, Iterable, Sequence

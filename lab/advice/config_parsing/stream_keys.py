@@ -1,4 +1,6 @@
-"""Accounts for the properties of Spring Cloud Stream, by the classes of properties of its releases 2 to 5.
+"""Reports the Spring Cloud Stream properties that do not exist, or that may affect message loss and are not checked.
+
+The known properties are those of the property classes of its releases 2 to 5.
 
 The names are in Spring's uniform spelling, without case and dashes.
 """

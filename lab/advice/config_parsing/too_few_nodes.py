@@ -1,4 +1,4 @@
-"""Settings that ask for more replicas than a deployment has nodes.
+"""Handles a setting in a user's files that asks for more replicas than the deployment has nodes.
 
 Where the lab has only inferred the number of nodes, such a setting says that it is wrong, so the files are refused.
 Where a manifest states it, the cluster itself is too small, which an audit reports.

@@ -1,7 +1,8 @@
-"""The step before the readers: manifests, compose files and dumps become the files that a server itself reads.
+"""Types for extracting a broker's own configuration files from manifests, compose files and admin commands' output.
 
-A system has an `Unwrapper` for each such form (`Product.unwrappers`). It gets the files of one environment, and yields
-an `Unwrapped` for each cluster that it can tell apart. It executes nothing and opens no connection.
+This step, *unwrapping*, comes before those files are parsed. A broker has an `Unwrapper` for each such form
+(`Advisor.unwrappers`). It gets the files of one environment, and yields an `Unwrapped` for each cluster that it can
+tell apart. It executes nothing and opens no connection.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

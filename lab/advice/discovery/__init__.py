@@ -1,4 +1,4 @@
-"""Finds the clusters in what a user names, for `lab assess` and `lab audit`. No cluster is started or contacted.
+"""Finds the broker clusters in the folder, file or pipe given to `lab audit` or `lab assess`, without contacting any.
 
 * `reading`: the entry point, for files, a compose file, a plan or options alone; `preview`: what a dry run prints
 * `applied_options`: applies the options to a cluster; `refusals`: why a source gives none

@@ -1,4 +1,7 @@
-"""Lays the options over the tables of files, a plan or a compose file, and checks the result."""
+"""Applies options such as --set to the cluster that was read from a user's files, and validates the result.
+
+The cluster may also come from a test plan, a compose file or the broker's defaults.
+"""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Picks the one cluster that the user means, or refuses with the next command for each."""
+"""Picks one of the clusters in a user's files by --system and --cluster, or fails with a command to select each."""
 
 import posixpath
 import shlex

@@ -1,5 +1,7 @@
-"""Finds the clusters among a user's files, each with the native files that its reader gets. None is merged with
-another, apart from a dump with the one deployment beside it."""
+"""Sorts a user's files into clusters, each with the broker configuration files that describe it.
+
+No two clusters are merged, except the saved output of a running cluster with the one deployment beside it.
+"""
 
 import posixpath
 import re

@@ -1,4 +1,7 @@
-"""The clusters that a source has, before any of them is read."""
+"""Types for the clusters found in a user's files before their settings are parsed, and which cluster a file is about.
+
+A script or a topic's file, for example, is assigned to the nearest clusters.
+"""
 
 import posixpath
 from collections.abc import Collection, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Recognizes charts, their values, and the files of Helmfile, Flux and Argo CD. No value is interpreted."""
+"""Recognizes Helm charts, values, and Helmfile, Flux and Argo CD files, which must be rendered before an audit.
+
+No value is interpreted.
+"""
 
 import os
 import posixpath

@@ -1,4 +1,7 @@
-"""Joins the parts of one cluster: a dump with its deployment, and servers with their topics."""
+"""Merges the files that describe one cluster: its manifests with its admin commands' output, its servers with topics.
+
+The topics may come from scripts.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Recognizes the kustomizations whose output differs from the files that they list."""
+"""Recognizes the kustomizations that must be built before an audit, since their output differs from their files."""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""What the names of files and folders tell: the environment, and whether folders are nodes of one cluster."""
+"""Infers from file and folder names the environment (such as prod or dev), and which folders are nodes of one cluster.
+
+For example, prod/redis.conf belongs to the environment "prod".
+"""
 
 import functools
 import posixpath

@@ -1,4 +1,4 @@
-"""Loads the files of a source that may describe a cluster: of a folder, a single file, or standard input."""
+"""Loads the files that may describe a cluster from the folder, file or standard input that the user has named."""
 
 import io
 import os

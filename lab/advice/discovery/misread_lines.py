@@ -1,4 +1,7 @@
-"""Words the lines that a server misreads for the commands that print no findings of an audit."""
+"""Words the configuration lines that a server would misread as "FILE:LINE: problem", for output other than an audit's.
+
+An example is a value with a comment behind it.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,4 +1,6 @@
-"""Gives the lab's cluster the mistakes of the user's, and refuses to assess a cluster whose mistake it would repair.
+"""Reproduces a user's setup mistakes, such as repeated node ids, in the cluster of `lab assess`, or refuses to run.
+
+It refuses where the test cluster would silently repair the mistake.
 
 The lab builds a repeated `sentinel myid`, NATS `server_name` or id of Kafka brokers that do not vote; Kafka brokers
 that look for separate controllers on the loopback; Valkey's passwords, protected mode and renamed commands; and NATS'

@@ -1,4 +1,7 @@
-"""Picks the cluster of a folder that has the native files of one system, whatever lies beside them."""
+"""Picks the cluster that a broker's own configuration files in a folder describe, whatever other files lie beside them.
+
+Such a file, like server.properties, is called *native*.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Sorts the native files of one system into clusters, and gives each its topics and clients."""
+"""Sorts one broker's own configuration files, such as server.properties, into clusters with their topics and clients.
+
+Such files are called *native*.
+"""
 
 import fnmatch
 import posixpath

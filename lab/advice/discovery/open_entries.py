@@ -1,4 +1,7 @@
-"""Names the entries that a reader has parsed and not dealt with."""
+"""Reports as unchecked each setting that was parsed from a user's files, and neither applied nor known as irrelevant.
+
+The `Ledger` of a reading has these settings.
+"""
 
 import functools
 from typing import Final

@@ -1,4 +1,7 @@
-"""Lets the unwrappers of all systems read the manifests, compose files and dumps of each environment."""
+"""Extracts every broker's clusters and topics from a user's manifests, compose files and admin commands' output.
+
+Each environment, such as prod or dev, is read by itself.
+"""
 
 import posixpath
 from collections.abc import Iterable, Iterator, Mapping, Sequence

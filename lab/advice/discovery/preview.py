@@ -1,4 +1,4 @@
-"""What a dry run prints about one cluster."""
+"""Prints, as text or JSON, what a dry run shows of a cluster: the settings read, assumed, replaced and left out."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,7 @@
-"""Says why a source gives no cluster: its files cannot be loaded, run an unknown broker, or are not recognized."""
+"""Words the errors for files in which no cluster is found: they cannot be loaded, or their broker is unknown.
+
+It also covers files that are not recognized at all, and lists such files as unchecked for the audit.
+"""
 
 import fnmatch
 import re

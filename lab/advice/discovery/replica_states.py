@@ -1,4 +1,4 @@
-"""Relates what a dump shows about replicas to the topics and the zones that a reader has found.
+"""Assigns the replica states in a running cluster's saved admin output to its topics and zones, for `lab audit`.
 
 A cluster is degraded if a Kafka partition has no leader or a replica outside of its ISR, if clusterList lacks a
 RocketMQ broker, or if a RabbitMQ member is stopped or partitioned. For NATS, a stream or the metadata has no leader, or

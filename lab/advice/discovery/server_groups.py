@@ -1,4 +1,4 @@
-"""Decides which of the native files of servers are one cluster."""
+"""Decides which of a user's server configuration files belong to the same cluster."""
 
 import posixpath
 import re

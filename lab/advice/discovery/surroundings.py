@@ -1,4 +1,4 @@
-"""Finds the files around a cluster in which its applications may name it."""
+"""Finds the application settings and source files near a cluster's configuration that may refer to that cluster."""
 
 from functools import partial
 

@@ -1,4 +1,4 @@
-"""Names the keys of a cluster's compose files and resources that are neither judged nor known to be irrelevant.
+"""Reports the keys in a cluster's compose files and Kubernetes resources that the audit neither checks nor knows.
 
 The readers take the keys that decide a forecast, and the other keys of the vendors' schemas are irrelevant.
 """

@@ -1,4 +1,7 @@
-"""A description of servers that the lab does not read, with the commands whose output it does."""
+"""Types for files that the audit cannot read as they are, such as Helm charts, with the commands that render them.
+
+Helpers tell which brokers such a file deploys or names.
+"""
 
 import functools
 import re

@@ -1,4 +1,4 @@
-"""Says for each file of a source that did not go into a cluster's reading why it did not."""
+"""Gives the reason why each of a user's remaining files was not read as part of a cluster's configuration."""
 
 from collections.abc import Collection, Mapping
 from enum import StrEnum

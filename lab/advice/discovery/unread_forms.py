@@ -1,4 +1,7 @@
-"""Finds the files that describe servers in a form that must be rendered or dumped first."""
+"""Finds the Helm charts, templates and Terraform files that deploy brokers, which the audit cannot read as they are.
+
+The user must render them first, or save the settings of the running cluster.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

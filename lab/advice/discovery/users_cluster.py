@@ -1,4 +1,7 @@
-"""Lets the reader of a system read one cluster that was found in a user's files."""
+"""Parses the files of one cluster that was found in a user's folder, with its broker's reader, and reports mistakes.
+
+The result is what `lab audit` checks and `lab assess` runs.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

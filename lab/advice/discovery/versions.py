@@ -1,4 +1,4 @@
-"""Which release of its system a user's cluster gets."""
+"""Chooses the broker release for a user's cluster: the default, one that file names suggest, or the nearest known."""
 
 import re
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Reads the option --zones."""
+"""Parses --zones, such as "3" or "a,a,b", and assigns the nodes of a user's cluster to those availability zones."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Picks the release to advise, and warns of the known defects that a change of version or mode adds. Pure."""
+"""Picks the broker release to advise, and warns of the known bugs that a change of version or topology would add.
+
+Pure.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,7 @@
-"""All events, in the order of the table."""
+"""Defines all failure scenarios of `lab audit` and `lab assess`, such as a killed leader, in the order of the output.
+
+Each is an `Event`.
+"""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

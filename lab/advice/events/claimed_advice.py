@@ -1,4 +1,7 @@
-"""The two steps of advice that follow from the claims alone. Nothing runs here, and no server is needed.
+"""Finds the fewest changes of settings with which a broker guarantees to survive given failure scenarios.
+
+The advice has two steps: surviving one failed node or zone, and then a power cut of all nodes. It follows from the
+broker's stated guarantees alone. Nothing runs here, and no server is needed.
 
 All changes are in the flat form of a `Remedy`, so they may have a topology beside their settings.
 """

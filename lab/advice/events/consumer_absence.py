@@ -1,4 +1,6 @@
-"""The event consumer-away: the only consumer stays away beyond the worst limit that the audit warns of.
+"""The failure scenario consumer-away of `lab assess`: the only consumer is absent until a limit deletes its messages.
+
+It stays away beyond the worst limit that the audit warns of.
 
 Ordinary retention is no such limit. Every log deletes old messages, so scaling it down would fail every cluster.
 A limit that is no error in the audit is its owner's choice, so its row fails a job only if --only names the event.

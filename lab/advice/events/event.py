@@ -1,4 +1,4 @@
-"""An event: all that the assessment, its help and the manual know of one row of the table."""
+"""The type `Event`: one failure scenario of `lab assess`, with its faults, its load, its checks and its help text."""
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

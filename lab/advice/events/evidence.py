@@ -1,4 +1,6 @@
-"""The proofs that an event put messages at risk. A run without a loss counts as survived only if it has all of its own.
+"""Checks that a failure scenario of `lab assess` really put messages at risk, such as that a follower was behind.
+
+Each check is called a *proof*. A run without a loss counts as survived only if it has all proofs of its scenario.
 
 A proof returns None if the run has it. Proofs are functions of this module, since workers on other machines get them.
 """

@@ -1,4 +1,7 @@
-"""Which known losses a cluster may have, and whether it has their remedies. The events need not provoke them."""
+"""Lists the known message-losing bugs of a user's broker version and topology, and whether the settings avoid them.
+
+The failure scenarios of an assessment need not provoke them.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

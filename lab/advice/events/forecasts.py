@@ -1,4 +1,7 @@
-"""Forecasts an event from the claims. Its promise says whether it may lose; this adds how much, and the service."""
+"""Predicts from a topic's settings how many messages a failure may lose and whether service goes on, for `lab audit`.
+
+Whether it may lose any is decided in `promises`.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

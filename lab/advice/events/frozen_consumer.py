@@ -1,4 +1,4 @@
-"""The event pause-consumer: a consumer freezes until the broker has given its messages to another, and then goes on.
+"""The failure scenario pause-consumer of `lab assess`: a consumer freezes until another has its messages, then resumes.
 
 The user's timer stays as it is, since it decides how long those messages wait. A freeze that would take minutes runs
 only if --only names the event.

@@ -1,4 +1,7 @@
-"""The reproduced defects of a cluster's release and topology, as a sentence and as JSON. They decide no result."""
+"""Lists the reproduced bugs of a user's broker release and topology, as a sentence and as JSON.
+
+They decide no result of an assessment.
+"""
 
 from collections.abc import Iterable, Sequence
 from itertools import groupby

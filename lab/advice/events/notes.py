@@ -1,4 +1,4 @@
-"""The sentences in which the row of an event tells how its fault has met the cluster."""
+"""Words the notes under a failure scenario's result in `lab assess`, such as how soon a killed leader was back."""
 
 from collections.abc import Callable, Iterator
 

@@ -1,4 +1,7 @@
-"""What the faults of a run saw of the cluster. An outcome keeps it as JSON, since its folder may be elsewhere."""
+"""Extracts from a run of `lab assess` the cluster's state before, during and after each fault.
+
+The run's outcome keeps this as JSON, since its folder may be elsewhere.
+"""
 
 from collections.abc import Mapping
 from typing import Any, Final

@@ -1,4 +1,7 @@
-"""Which nodes of a cluster fail together, by --zones or by the user's files. Pure."""
+"""Works out which nodes of a user's cluster share a zone or host, and so fail together, from --zones or the files.
+
+Pure.
+"""
 
 import ipaddress
 import re

@@ -1,4 +1,7 @@
-"""The events restart and restart-all, with the grace period, the readiness and the order of the user's deployment."""
+"""Fits the scenarios restart and restart-all of `lab assess` to the user's grace period, readiness check and order.
+
+These come from the user's deployment.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

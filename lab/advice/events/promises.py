@@ -1,5 +1,7 @@
-"""For each event of an assessment, such as the kill of a leader: do the cluster's settings guarantee that no
-acknowledged message is lost, and why?"""
+"""Decides whether a cluster's settings guarantee that a failure, such as a killed leader, loses no acknowledged send.
+
+There is a rule for each failure scenario of `lab audit` and `lab assess`, and it also says why.
+"""
 
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,6 +1,7 @@
-"""The event old-master-returns: a former leader comes back after a promotion, and then its successor fails.
+"""The failure scenario old-master-returns of `lab assess`: a replaced leader comes back, and then its successor fails.
 
-The row is that of the system's procedure for such a return. A second run shows what happens without it.
+The reported result is that of the broker's procedure for such a return after a promotion. A second run shows what
+happens without it.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""What an event has put at risk, as the figures and the sentences of its row."""
+"""The figures and sentences with which `lab assess` reports what one failure scenario has put at risk."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""Failures that happen to real clusters, and that no event tries."""
+"""Lists the failures that happen to real clusters and that `lab assess` does not test."""
 
 from typing import Final
 

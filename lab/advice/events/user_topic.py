@@ -1,4 +1,7 @@
-"""One topic of a user's cluster: its settings with their places, and its claims. No server is needed."""
+"""One topic of a user's cluster as the audit sees it: its settings, the lines that set them, and its guarantees.
+
+No server is needed.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence

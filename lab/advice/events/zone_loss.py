@@ -1,4 +1,4 @@
-"""The event lose-zone: the availability zone or shared host whose failure is the worst loses power."""
+"""The failure scenario lose-zone of `lab assess`: the zone or shared host whose failure is the worst loses power."""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence

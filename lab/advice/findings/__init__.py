@@ -1,4 +1,6 @@
-"""What an audit says, for every system. This package knows no broker, so a system can define rules of its own.
+"""The types of what `lab audit` reports: rules, their errors and warnings ("findings"), and predicted losses.
+
+This package knows no broker, so each broker can define rules of its own.
 
 * `rule`: a rule as one value, with its texts, its severity and its check
 * `finding`: what a rule reports; `unjudged_item`: something that concerns a cluster and was not judged

@@ -1,4 +1,4 @@
-"""A finding of the audit: a problem with its severity, its place, its consequence and its fix."""
+"""One error, warning or note of `lab audit`, with its place in the user's files, its consequence and its fix."""
 
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass, replace

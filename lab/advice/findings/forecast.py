@@ -1,4 +1,4 @@
-"""What the claims of a cluster let one expect of an event. Nothing in a forecast was measured."""
+"""Types for the loss and the outage that `lab audit` predicts for one failure scenario. None of it is measured."""
 
 from collections.abc import Collection
 from dataclasses import dataclass

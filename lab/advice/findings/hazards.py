@@ -1,4 +1,7 @@
-"""How severe the limits are that a system's claims name. The audit's rules and the event `consumer-away` share this."""
+"""Rates how severe a limit that deletes messages is, such as a short retention or a maximum queue length.
+
+The audit's rules and the failure scenario `consumer-away` share this.
+"""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""A rule of the audit as one value. Its findings, `--accept`, `--baseline`, SARIF and the manual follow from it."""
+"""The type of a rule of `lab audit`: its id, severity, texts and check function.
+
+Its findings, `--accept`, `--baseline`, SARIF and the manual all follow from this one value.
+"""
 
 import pkgutil
 from collections.abc import Callable, Iterable, Iterator, Mapping

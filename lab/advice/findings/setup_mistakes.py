@@ -1,4 +1,7 @@
-"""A mistake in what the lab replaces or leaves out, such as ids, passwords and mounts. Each becomes a finding."""
+"""The type for a mistake in a user's node ids, passwords, mounts and the like, which `lab audit` reports.
+
+A test cluster replaces these values or leaves them out.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

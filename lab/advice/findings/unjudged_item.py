@@ -1,4 +1,7 @@
-"""Something that concerns a cluster and that the audit has not judged. Each becomes a finding."""
+"""The type for something that may affect a cluster and that `lab audit` could not check, such as a script.
+
+Each is reported as a finding.
+"""
 
 import hashlib
 from dataclasses import dataclass

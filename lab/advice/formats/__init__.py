@@ -1,1 +1,1 @@
-"""Parsers for the formats that only an audit or an assessment reads: manifests, build files and dumps."""
+"""Parsers for the formats that only `lab audit` and `lab assess` read: manifests, build files and command output."""

@@ -1,4 +1,7 @@
-"""Reads what commands have printed. One file may hold several outputs, with prompts and warnings between them."""
+"""Splits the saved output of brokers' admin commands into its parts, such as JSON documents, for the audit.
+
+One file may hold several outputs, with prompts and warnings between them.
+"""
 
 import itertools
 import json

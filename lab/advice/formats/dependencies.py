@@ -1,4 +1,4 @@
-"""What every kind of build file gives: the packages that an application needs, with their versions and lines."""
+"""Types for the dependencies in an application's build file of any language: packages, with versions and lines."""
 
 import re
 from dataclasses import dataclass, field

@@ -1,4 +1,7 @@
-"""What the specification of a pod says about its place, its end and its probe. Operators use the same keys."""
+"""Reads from a Kubernetes pod specification its placement rules, its shutdown and its readiness probe, for the audit.
+
+The resources of operators use the same keys.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

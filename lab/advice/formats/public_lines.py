@@ -1,4 +1,4 @@
-"""Decides which lines of a user's file a patch or a finding may show.
+"""Decides which lines of a user's file hold no secret, so that a patch or the audit's output may show them.
 
 A password may stand under any name, in a comment, or alone in its line. So a line is shown only if it is recognized as
 harmless. A wrong "no" only makes the output harder to read.

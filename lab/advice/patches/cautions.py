@@ -1,4 +1,4 @@
-"""What must be done before a patch is deployed, as the audits of the files without and with it show."""
+"""Warns of what to do before a proposed configuration patch is deployed, by auditing the files without and with it."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

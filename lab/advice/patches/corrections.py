@@ -1,4 +1,7 @@
-"""Corrects the lines that a server misreads. This needs no cluster, since files with such lines often form none."""
+"""Patches the configuration lines that a server would misread, such as a value with a comment behind it.
+
+This needs no cluster, since files with such lines often form none.
+"""
 
 import re
 from collections.abc import Iterable, Mapping

@@ -1,4 +1,7 @@
-"""Copies of a user's files in memory, which get the advised settings one at a time."""
+"""Applies advised settings one at a time to in-memory copies of a user's files, and verifies each by parsing again.
+
+The patch is made from these copies.
+"""
 
 import contextlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence

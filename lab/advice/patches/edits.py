@@ -1,4 +1,7 @@
-"""Chooses the edit that gives one node, topic or client a setting. Whether it does so is for `draft` to verify."""
+"""Chooses where and how to edit a user's files so that one node, topic or client gets an advised setting.
+
+Whether the edit has that effect is for `draft` to verify.
+"""
 
 import json
 import re

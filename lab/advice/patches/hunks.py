@@ -1,4 +1,4 @@
-"""The lines that an edit removes and adds, as the advice shows them."""
+"""Turns an edit of a user's configuration into the removed and added lines that the printed advice shows."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""A patch as results show it: its file, the command that applies it, and the steps around that command."""
+"""The type for a proposed configuration patch: its file, the command that applies it, and the steps around that."""
 
 from collections import Counter
 from dataclasses import dataclass

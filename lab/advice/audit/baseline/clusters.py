@@ -1,4 +1,4 @@
-"""Compares a cluster with its version in the baseline."""
+"""For `lab audit --baseline`: compares the audits of one cluster's old and new configuration, and lists regressions."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""Compares the programs and build files of two versions of a source, in the lines that may decide a loss.
+"""For `lab audit --baseline`: finds the changed lines of application code and build files that may affect message loss.
 
 A changed line is *not compared*, unless a rule shows that it has become weaker, or that a weak value is repaired.
 """

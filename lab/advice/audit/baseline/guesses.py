@@ -1,4 +1,7 @@
-"""Gives both sides of a comparison the same guess for what neither states, so that a change cannot move the guess."""
+"""For `lab audit --baseline`: makes the old and the new audit assume the same for what no file states.
+
+An example is the number of nodes. Otherwise an unrelated change could move the guess.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Finds where a revision has files that have since been moved, whether or not git knows of the move."""
+"""For `lab audit --baseline`: finds the path that moved files had in a git revision, even if git missed the move."""
 
 import posixpath
 from collections.abc import Sequence

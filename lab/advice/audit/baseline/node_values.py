@@ -1,4 +1,4 @@
-"""Finds the nodes whose value of one setting differs from that in a baseline."""
+"""For `lab audit --baseline`: finds the nodes whose value of one setting differs between the old and new files."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Finds which topics, clients or clusters of two versions of some files are the same. Pure."""
+"""For `lab audit --baseline`: matches the topics, clients and clusters of the old files with those of the new ones.
+
+Pure.
+"""
 
 import re
 from collections import defaultdict

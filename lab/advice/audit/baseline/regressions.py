@@ -1,4 +1,4 @@
-"""Finds the changes by which one topic, with one of its clients, promises less than in the baseline."""
+"""For `lab audit --baseline`: finds the changes that weaken the guarantees of one topic with one of its clients."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""Renders a comparison with a baseline for a terminal and as Markdown."""
+"""Renders the output of `lab audit --baseline`, the differences from the earlier files, as text and as Markdown."""
 
 from collections.abc import Iterator
 from pathlib import Path

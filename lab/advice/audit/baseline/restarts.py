@@ -1,4 +1,4 @@
-"""Finds the changes against a baseline that lose messages if a restart deploys them."""
+"""For `lab audit --baseline`: warns of changed settings that lose messages if a restart deploys them."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The result of a comparison with a baseline."""
+"""The result of `lab audit --baseline`: whether the new files guarantee less than the old, and all differences."""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""Copies from a git revision what an audit would have read there. The work tree and the index stay as they are."""
+"""For `lab audit --baseline`: copies the configuration files of a git revision into a scratch folder.
+
+It copies what an audit would have read there. The work tree and the index stay as they are.
+"""
 
 import fnmatch
 import os

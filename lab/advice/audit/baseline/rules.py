@@ -1,4 +1,4 @@
-"""The findings that only a comparison has. Pure."""
+"""Defines the rules that only `lab audit --baseline` reports, such as a change that could not be compared. Pure."""
 
 from dataclasses import replace
 from typing import Final

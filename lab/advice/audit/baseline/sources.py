@@ -1,4 +1,4 @@
-"""Finds the clusters of a baseline, and compares each with its successor in a source."""
+"""The entry point of `lab audit --baseline`: finds the clusters in the old files, and compares them with the new."""
 
 import tempfile
 from collections.abc import Callable, Collection, Iterator, Sequence

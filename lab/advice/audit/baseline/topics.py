@@ -1,4 +1,4 @@
-"""Compares each topic, consumer and producer of a cluster with its version in the baseline."""
+"""For `lab audit --baseline`: compares each topic, consumer and producer of a cluster with its earlier version."""
 
 import contextlib
 import functools

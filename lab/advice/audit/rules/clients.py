@@ -1,4 +1,4 @@
-"""Rules about what producers and consumers do with failures, duplicates and time. Pure."""
+"""Audit rules about how producers and consumers handle failures, duplicates and timeouts. Pure."""
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.loss_bounds import Hazard

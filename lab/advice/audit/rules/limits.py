@@ -1,4 +1,4 @@
-"""Rules about limits that delete messages or offsets. Pure."""
+"""Audit rules about limits, such as retention and queue length, that delete messages or consumer offsets. Pure."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Rules about the hosts and zones of the nodes, and the order in which pods start. Pure."""
+"""Audit rules about nodes that share a host or zone, disruption budgets, and the order in which pods start. Pure."""
 
 import math
 from collections import Counter

@@ -1,4 +1,7 @@
-"""Rules that name the causes of a forecast loss: too few copies, no fsync, and early acknowledgements. Pure."""
+"""Audit rules that name why a failure would lose messages: too few copies, no fsync, or early acknowledgements.
+
+Pure.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Rules about outages: quorums without a spare node, and failovers that need an operator. Pure."""
+"""Audit rules about outages: quorums without a spare node, and failovers that need an operator. Pure."""
 
 from collections.abc import Iterator
 from dataclasses import replace

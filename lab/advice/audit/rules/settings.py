@@ -1,4 +1,4 @@
-"""Rules about single settings that take durability or consistency away. Pure."""
+"""Audit rules about single broker settings that give up durability or consistency. Pure."""
 
 from checkers.declarations.claims import Claims
 from lab.advice.audit.hazard_rule import HazardRule

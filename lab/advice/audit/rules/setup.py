@@ -1,4 +1,7 @@
-"""Rules about ids, passwords, mounts and the like, whose mistakes the readers find. Pure."""
+"""Audit rules that report the wrong node ids, passwords, mounts and the like found while parsing a user's files.
+
+Pure.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Rules about settings with which a server does not start, or takes no message from its start on. Pure."""
+"""Audit rules about settings with which a server does not start, or refuses every message from its start on. Pure."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,7 @@
-"""The rule about the state in which a dump has found a running cluster. Pure."""
+"""The audit rule that reports nodes or replicas that are down, by the saved output of a cluster's admin commands.
+
+Pure.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

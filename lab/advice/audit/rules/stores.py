@@ -1,4 +1,4 @@
-"""Rules about where nodes keep their data. Pure."""
+"""Audit rules about where nodes keep their data, such as in /tmp or in a pod without a persistent volume. Pure."""
 
 import posixpath
 import re

@@ -1,4 +1,4 @@
-"""The parts of an audit's text, which `lab.advice.audit.report` and the baseline's report put together.
+"""Formats the terminal output of `lab audit`; `lab.advice.audit.report` and the baseline's report join the parts.
 
 * `entries`: one entry for each cause, and which findings are folded
 * `source_lines`: the user's lines with their places; `quoting`: such a line without secrets, with its value marked

@@ -1,4 +1,4 @@
-"""Decides what the screen shows of a cluster's findings: one entry for each cause, and a count of the general ones.
+"""Decides which warnings and errors (findings) `lab audit` prints in full: one entry for each cause, the rest counted.
 
 A *folded* finding is only counted or named, unless --all is given. No level and no exit code depends on that. An error
 always has an entry, which is a few words if it is folded. All that was not judged has one, too.

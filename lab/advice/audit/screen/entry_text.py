@@ -1,4 +1,4 @@
-"""Renders one entry as compilers do: a sentence, the source line with its value marked, the harm and the fix."""
+"""Prints one problem of `lab audit` as compilers do: a sentence, the marked source line, the harm and the fix."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Renders the folded errors of a screen: a line with the setting and the place of each, and one with their causes."""
+"""Prints the errors that `lab audit` abbreviates without --all: each one's setting and place, then their causes."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Renders the forecast of one group of topics for a terminal."""
+"""Prints the losses and outages that `lab audit` predicts for one group of topics, by failure scenario."""
 
 from collections.abc import Iterator, Sequence
 

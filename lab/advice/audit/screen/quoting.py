@@ -1,4 +1,4 @@
-"""Prepares one line of a user's file for the screen: without secrets, short enough, and with its value marked.
+"""Prepares a line of a user's file for the output of `lab audit`: secrets masked, shortened, and its value marked.
 
 A line is shown whole only if it is recognized as harmless. Of any other, the screen gets the setting that the finding
 is about, and its value only if the finding's own sentence has it, or if it is as plain as a number.

@@ -1,4 +1,4 @@
-"""Reads the user's lines that findings point at, and names their places as the user knows them."""
+"""Reads the lines of a user's files that the audit's warnings point at, and names their places for the output."""
 
 import bisect
 import contextlib

@@ -1,4 +1,4 @@
-"""The sentences around the entries: what was judged and assumed, what is folded, and the verdict."""
+"""Words the opening and closing lines of `lab audit`: what was checked, assumed and abbreviated, and the verdict."""
 
 import posixpath
 from collections import Counter

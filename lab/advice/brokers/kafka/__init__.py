@@ -1,1 +1,1 @@
-"""Reads, judges and edits the files of Apache Kafka's users."""
+"""Reads a user's Kafka configuration for `lab audit` and `lab assess`, finds its risks, and patches it."""

@@ -1,4 +1,4 @@
-"""The settings of Kafka's clients that store duplicates, or leave a consumer little time."""
+"""Finds for `lab audit` the settings of Kafka's clients that cause duplicates, or leave a consumer little time."""
 
 import math
 from collections.abc import Iterator

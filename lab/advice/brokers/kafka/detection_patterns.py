@@ -1,4 +1,4 @@
-"""How Kafka shows in charts, templates, scripts and Terraform."""
+"""Patterns by which `lab audit` spots Kafka in Helm charts, templates, scripts and Terraform."""
 
 from typing import Final
 

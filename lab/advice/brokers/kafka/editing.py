@@ -1,4 +1,4 @@
-"""How Kafka's settings are changed in users' files and in a running cluster."""
+"""Tells the patch writer how Kafka's settings are spelled in users' files, and changed in a running cluster."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

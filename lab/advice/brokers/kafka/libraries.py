@@ -1,4 +1,7 @@
-"""The client libraries of Kafka, with the defaults that their sources have."""
+"""Lists Kafka's client libraries with their defaults, such as acks, so that `lab audit` can check users' applications.
+
+The defaults are taken from the libraries' sources.
+"""
 
 from typing import Final
 

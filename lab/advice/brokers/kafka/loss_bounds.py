@@ -1,4 +1,7 @@
-"""What Kafka claims beyond a short run: bounds, quorums and limits. It needs no server and no client library."""
+"""Derives from Kafka's settings how much a failure may lose, which quorums it needs, and which limits delete data.
+
+`lab audit` predicts from these what a short test run cannot show. It needs no server and no client library.
+"""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The source code that makes a client of Kafka unsafe. Only literal values count."""
+"""Patterns by which `lab audit` finds unsafe uses of a Kafka client in application code. Only literal values count."""
 
 from collections.abc import Mapping
 from typing import Final

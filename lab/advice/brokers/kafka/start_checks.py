@@ -1,5 +1,7 @@
-"""Finds the values with which Kafka does not start, among the settings that the lab declares. It ignores unknown
-keys."""
+"""Finds for `lab audit` the values in server.properties with which Kafka refuses to start.
+
+Only the settings that the lab declares are checked. Kafka ignores unknown keys.
+"""
 
 import re
 from typing import Final

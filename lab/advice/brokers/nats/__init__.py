@@ -1,1 +1,1 @@
-"""Reads, judges and edits the files of NATS JetStream's users."""
+"""Reads a user's NATS configuration for `lab audit` and `lab assess`, finds its risks, and patches it."""

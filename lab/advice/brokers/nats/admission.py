@@ -1,4 +1,4 @@
-"""Finds the servers of a user's files that cannot join the cluster: for their name, or for their routes."""
+"""Finds the servers in a user's NATS configuration that cannot join the cluster, because of their name or routes."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""How NATS shows in charts, templates, scripts and Terraform."""
+"""Patterns by which `lab audit` spots NATS in Helm charts, templates, scripts and Terraform."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Turns the answers of /varz and /jsz into a server's file and the JSON of streams and consumers.
+"""Turns the saved /varz and /jsz pages of a NATS cluster into a server's file and the JSON of streams and consumers.
 
 `nats server request variables` and `nats server request jetstream` print the same for each server, inside an envelope.
 """

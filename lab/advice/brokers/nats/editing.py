@@ -1,4 +1,4 @@
-"""How the settings of NATS are changed in users' files and in a running cluster."""
+"""Tells the patch writer how NATS's settings are spelled in users' files, and changed in a running cluster."""
 
 import json
 import re

@@ -1,4 +1,7 @@
-"""The client libraries of NATS, with the defaults that their sources have, and the code that makes them unsafe."""
+"""Lists the NATS client libraries with their defaults and unsafe calls, so that `lab audit` can check applications.
+
+The defaults are taken from the libraries' sources.
+"""
 
 from typing import Final
 

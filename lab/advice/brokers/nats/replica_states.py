@@ -1,4 +1,4 @@
-"""Reads the state of a Raft group, as /jsz has it for each stream and for the metadata."""
+"""Reads the members and the health of each NATS Raft group, of a stream or the metadata, from a saved /jsz page."""
 
 from collections.abc import Iterator
 from typing import Any, Final

@@ -1,5 +1,8 @@
-"""Finds the servers of a user's files that no route connects: for lack of routes, or since these or the listeners name
-the loopback. Servers with ports of their own may share a host, and pass."""
+"""Finds the servers in a user's NATS configuration that no cluster route connects.
+
+They lack routes, or their routes or listeners name the loopback. Servers with ports of their own may share a host, and
+pass.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Which subjects of an interest stream no consumer's filter matches. The server deletes such messages at once."""
+"""Finds the subjects of a NATS interest stream that no consumer's filter matches; such messages are deleted at once."""
 
 import json
 from collections.abc import Sequence

@@ -1,1 +1,1 @@
-"""Reads, judges and edits the files of RabbitMQ's users."""
+"""Reads a user's RabbitMQ configuration for `lab audit` and `lab assess`, finds its risks, and patches it."""

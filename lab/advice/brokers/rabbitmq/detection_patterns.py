@@ -1,4 +1,4 @@
-"""How RabbitMQ shows in charts, templates, scripts and Terraform."""
+"""Patterns by which `lab audit` spots RabbitMQ in Helm charts, templates, scripts and Terraform."""
 
 from typing import Final
 

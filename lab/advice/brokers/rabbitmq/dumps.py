@@ -1,4 +1,7 @@
-"""Turns the output of rabbitmqctl's environment, cluster_status, status and report into rabbitmq.conf and facts."""
+"""Turns the output of rabbitmqctl's environment, cluster_status, status and report into a rabbitmq.conf to audit.
+
+It also notes what the output tells about the running cluster.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""How RabbitMQ's settings are changed in users' files and in a running cluster."""
+"""Tells the patch writer how RabbitMQ's settings are spelled in users' files, and changed in a running cluster."""
 
 import json
 import re

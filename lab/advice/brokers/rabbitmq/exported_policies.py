@@ -1,4 +1,4 @@
-"""Takes the policies that match a queue's name from RabbitMQ's exported definitions into the plan's [topic]."""
+"""Copies the policies that match a queue from RabbitMQ's exported definitions into the topic settings to test."""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

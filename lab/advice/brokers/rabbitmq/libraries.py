@@ -1,4 +1,7 @@
-"""The client libraries of RabbitMQ, with the defaults that their sources have."""
+"""Lists RabbitMQ's client libraries with their defaults, so that `lab audit` can check users' applications.
+
+The defaults are taken from the libraries' sources.
+"""
 
 from typing import Final
 

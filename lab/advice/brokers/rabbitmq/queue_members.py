@@ -1,5 +1,8 @@
-"""The members that a running cluster lists for its quorum queues. The argument x-quorum-initial-group-size tells only
-how many a queue asked for: it has fewer if nodes were missing then, and more once it was grown."""
+"""Reads the real members of each quorum queue from the saved output of a running RabbitMQ cluster, for the audit.
+
+The argument x-quorum-initial-group-size tells only how many a queue asked for: it has fewer if nodes were missing then,
+and more once it was grown.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Finds a queue in RabbitMQ's exported definitions, and puts its arguments and policies into the plan's [topic]."""
+"""Finds a queue in RabbitMQ's exported definitions, and makes its arguments and policies the topic settings to test."""
 
 import json
 import re

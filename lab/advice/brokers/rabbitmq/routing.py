@@ -1,4 +1,7 @@
-"""Follows a message through the exchanges and bindings of exported definitions. Pure."""
+"""Works out which queues a message reaches through the exchanges and bindings of RabbitMQ's exported definitions.
+
+Pure.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""The source code that makes a client of RabbitMQ unsafe. Only literal values count."""
+"""Patterns by which `lab audit` finds unsafe uses of a RabbitMQ client in application code, by literal values only."""
 
 from collections.abc import Mapping
 from typing import Final

@@ -1,4 +1,4 @@
-"""What the audit and the assessment know of Apache RocketMQ."""
+"""Plugs RocketMQ into `lab audit` and `lab assess`: names its file readers, client libraries and patch rules."""
 
 from collections.abc import Sequence
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Builds a user's RocketMQ cluster on Apache's release, and tells the audit its single nodes."""
+"""Reads a user's RocketMQ files into a test plan on Apache's release, and into the list of nodes for `lab audit`."""
 
 import re
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""How RocketMQ shows in charts, templates, scripts and Terraform."""
+"""Patterns by which `lab audit` spots RocketMQ in Helm charts, templates, scripts and Terraform."""
 
 import re
 from typing import Final

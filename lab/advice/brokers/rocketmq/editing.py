@@ -1,4 +1,4 @@
-"""How RocketMQ's settings are changed in users' files and in a running cluster."""
+"""Tells the patch writer how RocketMQ's settings are spelled in users' files, and changed in a running cluster."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""What the audit and the assessment know of the built-in broker. It also holds for Apache's releases."""
+"""The part of RocketMQ's plug-in for `lab audit` and `lab assess` that Apache's and the built-in broker share."""
 
 from typing import Any, Final
 

@@ -1,4 +1,7 @@
-"""The keys of RocketMQ 5.5 that the built-in broker's tables lack, as the release's classes have them."""
+"""Lists the property keys in the classes of RocketMQ 5.5 that the built-in broker does not declare.
+
+With them, the audit can tell a real key from a misspelled one.
+"""
 
 from typing import Final
 

@@ -1,1 +1,1 @@
-"""Reads, judges and edits the files of Valkey's users."""
+"""Reads a user's Valkey configuration for `lab audit` and `lab assess`, finds its risks, and patches it."""

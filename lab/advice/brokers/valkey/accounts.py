@@ -1,4 +1,4 @@
-"""The accounts of a server or a Sentinel, from `requirepass` and the ACL: whom each admits, and to which commands."""
+"""Parses the users of a Valkey server or Sentinel from `requirepass` and the ACL: who may log in, and run what."""
 
 import fnmatch
 import hashlib

@@ -1,5 +1,8 @@
-"""Finds the addresses at which replicas and Sentinels reach nobody: announced ones that name the loopback or repeat, a
-master's TLS port without TLS, and a master's host name that Sentinels do not resolve."""
+"""Finds the addresses in a user's Valkey configuration at which replicas and Sentinels reach nobody.
+
+These are announced ones that name the loopback or repeat, a master's TLS port without TLS, and a master's host name
+that Sentinels do not resolve.
+"""
 
 import re
 from collections import Counter

@@ -1,6 +1,8 @@
-"""Finds what keeps the servers and Sentinels of a user's files from working together: repeated ids, passwords that do
-not fit, protected mode, and commands that are renamed or denied. What a script or an operator may decide counts as
-admitted."""
+"""Finds the mistakes in a user's Valkey configuration that keep its servers and Sentinels from working together.
+
+These are repeated ids, passwords that do not fit, protected mode, and commands that are renamed or denied. What a
+script or an operator may decide counts as admitted.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What the audit and the assessment know of Valkey."""
+"""Plugs Valkey into `lab audit` and `lab assess`: names its file readers, client libraries and patch rules."""
 
 from typing import Final
 

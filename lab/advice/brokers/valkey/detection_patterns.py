@@ -1,4 +1,4 @@
-"""How Valkey or Redis shows in charts, templates, scripts and Terraform."""
+"""Patterns by which `lab audit` spots Valkey in Helm charts, templates, scripts and Terraform."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""How the settings of Valkey and Redis are changed in users' files and in a running cluster."""
+"""Tells the patch writer how Valkey's settings are spelled in users' files, and changed in a running cluster."""
 
 from collections.abc import Iterator
 from dataclasses import replace

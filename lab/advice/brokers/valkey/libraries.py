@@ -1,4 +1,7 @@
-"""The libraries that send messages through Valkey or Redis, with the defaults that their sources have."""
+"""Lists the messaging libraries for Valkey and Redis with their defaults, so that `lab audit` can check applications.
+
+The defaults are taken from the libraries' sources.
+"""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Finds the commands that replicas and Sentinels need, and that a server has renamed or that its ACL denies."""
+"""Finds the commands that Valkey's replicas and Sentinels need, and that a user's configuration renames or denies."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

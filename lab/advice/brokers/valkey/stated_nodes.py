@@ -1,4 +1,7 @@
-"""The servers and Sentinels as a user's files state them: their logins, and what it costs if some are of no use."""
+"""The Valkey servers and Sentinels in a user's files, with their logins, and the damage if some of them cannot join.
+
+The checks for setup mistakes share this model.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,6 @@
-"""Finds the applications of a source, and what their libraries and their code do with messages. Nothing is executed.
+"""Finds the applications in a user's folder, and how their libraries and code use a broker, for `lab audit`.
+
+Nothing is executed.
 
 * `modules`: sorts build files and source code into applications; `deployed` and `source_files`: which code counts
 * `uses`: the libraries of an application, with their defaults and with the signs of other values

@@ -1,4 +1,7 @@
-"""Applies the `SourceRule` values to source code with ast-grep, which knows no types and follows no variables."""
+"""Finds unsafe calls of broker clients in source code with ast-grep, which knows no types and follows no variables.
+
+The queries are the `SourceRule` values of each client library.
+"""
 
 import functools
 import re

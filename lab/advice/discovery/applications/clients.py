@@ -1,5 +1,6 @@
-"""Adds the producers, consumers and topics that applications' libraries and code show to the reading of a cluster,
-with what is assumed about them, and which of their values cannot be read.
+"""Adds the producers, consumers and topics found in applications' libraries and code to the cluster being audited.
+
+It also notes what is assumed about them, and which of their values cannot be read.
 """
 
 from collections.abc import Iterator, Sequence

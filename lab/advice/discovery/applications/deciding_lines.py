@@ -1,5 +1,8 @@
-"""Finds the lines of programs that may decide a loss: those with a broker's deciding words or its client's version,
-and the definitions of the names in them. It searches plain text, and so works for any language."""
+"""Finds the lines of application code that may affect message loss, so that `lab audit --baseline` can compare them.
+
+These are the lines with one of a broker's keywords or its client's version, and the definitions of the names in them.
+It searches plain text, and so works for any language.
+"""
 
 import re
 from collections.abc import Collection, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Finds the libraries with which the applications of a source use each system, and the code that is not judged."""
+"""Finds which client libraries the applications in a user's folder use for each broker, and which code is unchecked."""
 
 import contextlib
 import re

@@ -1,4 +1,7 @@
-"""Finds the clients that an application makes without a safe option, although its other code has that option."""
+"""Finds where an application creates a broker client without a safe option, although its other code sets that option.
+
+Such a client keeps the library's default.
+"""
 
 import posixpath
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""Gives the audit a cluster for applications whose source has no file of one, so that their clients can be judged."""
+"""Makes up a safely configured cluster for a folder that has only application code, so that its clients can be audited.
+
+The audit then reports only on the clients.
+"""
 
 from typing import Final
 

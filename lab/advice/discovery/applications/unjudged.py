@@ -1,5 +1,8 @@
-"""Names what no `LibraryUse` covers of a system's clients: other libraries, those that only a lock file shows,
-programs in other languages, and the defaults of unknown versions."""
+"""Lists the broker clients in a user's applications that `lab audit` cannot check.
+
+These are unknown libraries, those that only a lock file shows, programs in other languages, and the defaults of unknown
+versions.
+"""
 
 import functools
 import re

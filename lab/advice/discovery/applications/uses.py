@@ -1,4 +1,4 @@
-"""Finds the libraries of one application, and the values that their defaults and its code give the lab's settings.
+"""Finds one application's broker libraries, and the client settings that follow from their defaults and from its code.
 
 A safe option, such as WaitForAll, replaces the default and is listed as assumed. An option with a value that is no
 literal is listed as unknown, and does not get the default. A safe call does not excuse an unsafe one.

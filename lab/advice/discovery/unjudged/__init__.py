@@ -1,4 +1,4 @@
-"""Finds what concerns a cluster in its source, and no reader has judged.
+"""Finds what may affect a cluster but `lab audit` cannot check, such as scripts and Helm charts ("unjudged items").
 
 * `forms`: charts, templates, Terraform and the other unread forms
 * `mentioned`, with `passages`: commands, resources and variables that create topics or give deciding values

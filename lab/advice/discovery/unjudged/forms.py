@@ -1,4 +1,7 @@
-"""Describes charts, templates, Terraform and the other unread forms beside a cluster that is read."""
+"""Reports a Helm chart, template or Terraform file beside an audited cluster as unchecked, with the user's next step.
+
+Such files must be rendered first, or replaced by the settings of the running cluster.
+"""
 
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Finds the files from which a script that is not read may take its values."""
+"""Finds the files from which a script that the audit cannot interpret may take its values."""
 
 import fnmatch
 import posixpath

@@ -1,4 +1,7 @@
-"""Finds the commands, resources and variables that create topics or give deciding values, and that no reader took."""
+"""Reports as unchecked the commands, resources and variables in a user's files that create topics or change settings.
+
+Only settings that may affect message loss count, and only if no broker's reader has taken them.
+"""
 
 import posixpath
 import re

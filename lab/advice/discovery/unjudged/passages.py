@@ -1,4 +1,7 @@
-"""Finds the `DetectionPatterns.mentions` in a file, each with the lines that give it its meaning."""
+"""Searches a file for commands, resources and variables that concern a broker, and returns each with its context lines.
+
+The patterns are `DetectionPatterns.mentions`.
+"""
 
 import re
 import textwrap

@@ -1,4 +1,7 @@
-"""Names the topics of scripts that cannot work on a cluster, so that its servers are judged without them."""
+"""Reports as unchecked the topics that scripts create and the cluster would refuse, so the audit goes on without them.
+
+Its servers are still checked.
+"""
 
 from collections.abc import Sequence
 

@@ -1,5 +1,4 @@
-"""Reads the settings of Kafka's producers and consumers: the properties of the Java client or of librdkafka, and Spring
-Boot's."""
+"""Reads the settings of a user's Kafka producers and consumers from Java, librdkafka or Spring Boot properties."""
 
 import re
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""Tells Kafka's files apart by their content, and reads those that are Java properties."""
+"""Tells by its content what a user's Kafka file configures, such as a broker or a client, and parses its properties."""
 
 import functools
 import re

@@ -1,4 +1,4 @@
-"""Counts Kafka's brokers and controllers. One file may stand for all nodes of its kind."""
+"""Counts the brokers and controllers in a user's Kafka configuration. One file may stand for all nodes of its kind."""
 
 import re
 from collections.abc import Sequence

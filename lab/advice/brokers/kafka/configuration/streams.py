@@ -1,4 +1,7 @@
-"""Names the settings of Kafka Streams that may decide a loss. Its producers and internal topics are not judged."""
+"""Reports the Kafka Streams settings that may affect message loss as unchecked, unless their values are known as safe.
+
+The audit does not check the producers and internal topics of Kafka Streams.
+"""
 
 import re
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Tells which of Kafka's containers have a loopback of their own."""
+"""Tells whether Kafka's containers have separate networks, so that an address on localhost reaches no other node."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Finds the name servers that applications, and what starts programs, are configured with."""
+"""Finds the RocketMQ name server addresses in applications' configuration and start-up files, for `lab audit`."""
 
 import posixpath
 import re

@@ -1,4 +1,4 @@
-"""Makes the brokers of the audited cluster from their settings: who belongs to which group, and in which role."""
+"""Derives from each RocketMQ broker's settings its group and its role, for the cluster that `lab audit` checks."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The audited cluster as its owner runs it: its nodes, their settings, and the hosts, disks and links that they share.
+"""The audit's model of a user's RocketMQ cluster: its nodes, their settings, and the hosts, disks and links they share.
 
 It is written as TOML, which the owner can complete, and read back.
 """

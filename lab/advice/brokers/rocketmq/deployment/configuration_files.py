@@ -1,4 +1,6 @@
-"""Builds a cluster from the files of its brokers, which `lab.advice.discovery` has unwrapped from manifests and dumps.
+"""Builds the audit's model of a RocketMQ cluster from its brokers' configuration files.
+
+`lab.advice.discovery` has extracted these from manifests and from the output of admin commands.
 
 No node is contacted, and no name is looked up.
 

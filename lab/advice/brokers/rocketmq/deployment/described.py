@@ -1,4 +1,7 @@
-"""Gives a saved topology or a running cluster the form in which the reader gets every other cluster."""
+"""Generates a configuration file for each broker of a saved topology or a live RocketMQ cluster, to audit it as usual.
+
+The same reader and the same rules then apply as to a user's own files.
+"""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,7 @@
-"""Tells the audit a cluster's single nodes, and what about them it cannot judge."""
+"""Hands the nodes of a user's RocketMQ cluster to `lab audit`, and notes the brokers and groups that it cannot check.
+
+The rules about single nodes read this list.
+"""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path

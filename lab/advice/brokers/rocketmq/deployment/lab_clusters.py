@@ -1,4 +1,7 @@
-"""Says which clusters of the lab together represent the groups of an owner's cluster. Pure."""
+"""Chooses the test clusters that `lab assess` starts to represent the broker groups of a user's RocketMQ cluster.
+
+Groups with the same replication mode and settings share one. Pure.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

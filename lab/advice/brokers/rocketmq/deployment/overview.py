@@ -1,4 +1,4 @@
-"""What an audit says about a cluster's nodes beside its findings: its topology, and what is unknown about it."""
+"""Words the audit's overview of a RocketMQ cluster: one line for each broker group, and what is unknown about it."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Says which broker each configuration file makes, with what its container and the options add."""
+"""Works out the settings with which a RocketMQ broker starts, from its file, its container and the lab's options."""
 
 import posixpath
 from collections.abc import Iterator, Mapping

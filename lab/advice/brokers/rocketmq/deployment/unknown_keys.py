@@ -1,4 +1,4 @@
-"""Says of a key that RocketMQ does not have which one was meant, and whether that matters. Pure."""
+"""Finds the RocketMQ property that a misspelled key was meant to be, and whether the misspelling matters. Pure."""
 
 import difflib
 import posixpath

@@ -1,4 +1,4 @@
-"""Joins the parts of a cluster whose hosts each have a compose file, a script or a broker's file of their own."""
+"""Joins into one RocketMQ cluster the hosts that each have a compose file, a script or a broker's file of their own."""
 
 import re
 from collections.abc import Iterator, Sequence

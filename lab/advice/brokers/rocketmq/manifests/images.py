@@ -1,4 +1,7 @@
-"""Makes the file of each broker that a workload runs, and finds the name servers and controllers beside it."""
+"""Works out the configuration file of each RocketMQ broker in a container, and finds its name servers and controllers.
+
+The containers come from Kubernetes manifests, compose files or scripts.
+"""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence

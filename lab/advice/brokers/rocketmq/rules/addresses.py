@@ -1,4 +1,7 @@
-"""Rules about the addresses that brokers announce. Pure."""
+"""Audit rules about the addresses that RocketMQ's brokers announce, such as a loopback or a container's address.
+
+Pure.
+"""
 
 import re
 from collections.abc import Iterator

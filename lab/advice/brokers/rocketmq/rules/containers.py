@@ -1,4 +1,4 @@
-"""Rules about brokers in containers: what is lost when a container is replaced, as every update does. Pure."""
+"""Audit rules about RocketMQ brokers in containers: what is lost when an update replaces a container. Pure."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""Rules about groups whose master is appointed by controllers (5.x), and about the controllers themselves. Pure."""
+"""Audit rules about RocketMQ 5's controllers, and about the broker groups whose master they appoint. Pure."""
 
 from collections import Counter
 from collections.abc import Iterator

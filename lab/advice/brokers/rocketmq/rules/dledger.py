@@ -1,4 +1,7 @@
-"""Rules about DLedger groups: groups that are none to RocketMQ, and members that disagree. Pure."""
+"""Audit rules about RocketMQ's DLedger (Raft) groups: brokers that fail to form one, and members that disagree.
+
+Pure.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

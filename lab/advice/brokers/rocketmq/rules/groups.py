@@ -1,4 +1,4 @@
-"""Rules about who is in a group: its master, its slaves and their ids. Pure."""
+"""Audit rules about the members of a RocketMQ broker group, such as two masters, no slave or a repeated id. Pure."""
 
 from collections.abc import Iterator
 from dataclasses import replace

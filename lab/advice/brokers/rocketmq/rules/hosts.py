@@ -1,4 +1,4 @@
-"""Rules about brokers on one host that get in each other's way: ports and folders that two of them want. Pure."""
+"""Audit rules about RocketMQ nodes on one host that are configured with the same port or folder. Pure."""
 
 from collections.abc import Iterator
 from itertools import combinations

@@ -1,4 +1,4 @@
-"""The rule about lines that RocketMQ reads in another way than they seem to mean. Pure."""
+"""The audit rule about configuration lines that RocketMQ reads in another way than they seem to mean. Pure."""
 
 from collections.abc import Iterator
 from dataclasses import replace

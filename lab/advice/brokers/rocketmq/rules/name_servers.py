@@ -1,4 +1,4 @@
-"""Rules about name servers: too few of them, and brokers or clients that do not know all. Pure."""
+"""Audit rules about RocketMQ's name servers: too few of them, and brokers or clients that do not know all. Pure."""
 
 import re
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""Rules about replicas of a running cluster that copy nothing. Pure."""
+"""Audit rules about the replicas of a live RocketMQ cluster that are disconnected or copy nothing. Pure."""
 
 from collections.abc import Iterator
 from typing import Final

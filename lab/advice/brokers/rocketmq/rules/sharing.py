@@ -1,4 +1,4 @@
-"""Rules about a host, disk, link or zone that several replicas, or all name servers, share. Pure."""
+"""Audit rules about a host, disk, link or zone that several RocketMQ replicas, or all name servers, share. Pure."""
 
 from collections.abc import Iterator
 from typing import Final
