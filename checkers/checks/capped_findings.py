@@ -1,4 +1,4 @@
-"""Reports many anomalies of one type without building the text of each."""
+"""Lets a check report thousands of anomalies of one type cheaply: it describes the first few and counts the rest."""
 
 from collections.abc import Iterator
 from itertools import islice

@@ -1,4 +1,4 @@
-"""Which findings show that a claim of a system is broken.
+"""A table of the guarantees that a broker can claim, each with the checks and anomalies that would disprove it.
 
 Every member of `Claims` and of `Abilities` either stands in `CHECKED_CLAIMS`, or promises nothing. A test fails for one
 that is in neither, and for one that only a simulation could check.

@@ -1,4 +1,4 @@
-"""Which faults of clocks can have changed the time at which a broker released a message?"""
+"""Finds the clock faults that can have made a broker deliver a delayed message too early or too late."""
 
 from checkers.checks.fault_exemptions import hits_only_bystanders
 from checkers.facts.facts import Facts

@@ -1,4 +1,4 @@
-"""Judges a count of failed sends or of redeliveries that exceeds the user's bound."""
+"""Decides whether too many failed sends or redeliveries violate the user's limit, or result from a stalled machine."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""How a check declares itself: as a `Checker` in the file that has its function."""
+"""`Checker`, with which each check declares its name, its function, when it applies and what it can report."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field

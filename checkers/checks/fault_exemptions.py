@@ -1,4 +1,8 @@
-"""Decides for each violation that a check has found whether it stays one, or a fault excuses it."""
+"""Decides whether an injected fault explains an anomaly, which then does not count as a violation.
+
+For example, a node whose disk was destroyed may forget its vote. A fault that hit only followers or name servers cannot
+have changed what a leader does.
+"""
 
 from collections.abc import Iterable, Sequence
 

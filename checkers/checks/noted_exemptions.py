@@ -1,4 +1,4 @@
-"""Summarizes the findings that a check tolerated, and that would otherwise be violations."""
+"""Sums up for the verdict which anomalies a check has tolerated and why, such as duplicates after retried sends."""
 
 from collections.abc import Iterable, Iterator
 from itertools import chain

@@ -1,1 +1,1 @@
-"""Does a consumer group handle every message, and keep its progress?"""
+"""Checks of consumer groups: does each one handle every message, and does it keep its committed offsets?"""

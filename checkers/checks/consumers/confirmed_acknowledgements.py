@@ -1,10 +1,9 @@
-"""Did a group get a message again after the server had confirmed its acknowledgement? For the check
-consumer-offsets-kept.
+"""Finds messages that a consumer group got again although the server had confirmed the consumer's acknowledgement.
 
-Each such delivery is a finding, and the consumers themselves may give two exemptions. It may have waited in a client
-library since before the acknowledgement, unless that client began later, had found its buffer empty since, or had
-already got a message of that queue that was sent later. And a group that commits positions may move its progress back,
-by acknowledging an older message.
+The check consumer-offsets-kept reports each such delivery, unless the consumers themselves explain it. The message may
+have waited in a client library since before the acknowledgement, unless that client began later, had found its buffer
+empty since, or had already got a message of that queue that was sent later. And a group that commits positions may move
+its progress back, by acknowledging an older message.
 """
 
 from bisect import bisect_right

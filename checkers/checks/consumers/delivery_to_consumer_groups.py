@@ -1,7 +1,7 @@
-"""The check "delivery": after the drain, had every consumer group handled every message that was promised?
+"""The check "delivery": by the end of the run, had every consumer group handled every acknowledged message?
 
-A message counts as handled when a handler of the group has ended with success, or when it became a dead letter
-after a retry. Messages that are gone from the log itself are findings of acknowledged-survive and not counted here.
+A message counts as handled when a handler of the group has ended with success, or when it became a dead letter after a
+retry. Messages that are gone from the log itself are reported by the check acknowledged-survive and not counted here.
 Several deliveries of one message are legal and counted.
 """
 

@@ -1,5 +1,4 @@
-"""The check received-until-acknowledged: do consumers that receive and acknowledge (POP) get what RocketMQ 5 promises
-them?
+"""The check received-until-acknowledged: does RocketMQ 5 redeliver a popped message until a consumer acknowledges it?
 
 Every stored message comes until it is acknowledged, and a delayed one not before its time. While nothing is broken, a
 message is invisible to its group for the time that was asked for, and in an ordered group none comes before its

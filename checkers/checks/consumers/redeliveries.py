@@ -1,7 +1,8 @@
-"""How many messages were redelivered, and after which fault? A part of the check "delivery".
+"""Counts the messages that were redelivered after each fault, and compares them with the user's limit.
 
-A redelivery is each delivery of a message to a group after the first, also that of a duplicate in the log. It belongs
-to the last fault that began before it, unless a handler had refused the message and so asked for it.
+This is a part of the check "delivery". A redelivery is each delivery of a message to a consumer group after the first,
+also that of a duplicate in the log. It belongs to the last fault that began before it, unless a handler had refused the
+message and so asked for it.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Why did a consumer group never handle a message that is in the log? A part of the check "delivery"."""
+"""Finds out why a consumer group never handled a message that the broker has stored, for the check "delivery"."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Did a consumer group get a message that it had not subscribed to? A part of the check "delivery"."""
+"""Finds messages that a consumer group got although it had not subscribed to them, for the check "delivery"."""
 
 from typing import Final
 

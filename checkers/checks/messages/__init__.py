@@ -1,1 +1,1 @@
-"""Is every message there that was promised, and none that was not?"""
+"""Checks of message loss: is every acknowledged message still there, and none that was never sent or committed?"""

@@ -1,8 +1,8 @@
-"""The check acknowledged-survive: does every acknowledged message survive, and is nothing delivered that was never
-sent?
+"""The check acknowledged-survive: is every acknowledged message still there, and none delivered that nobody sent?
 
-The check works on the log of each queue, so reading an offset again is no second delivery. Only SEND_OK is a promise:
-messages that were answered with a weaker status are counted if they are gone, and never make the check invalid.
+The check works on the log of each queue, so reading an offset again is no second delivery. Only a full acknowledgement
+(SEND_OK in RocketMQ) is a guarantee: messages that were answered with a weaker status, such as FLUSH_SLAVE_TIMEOUT, are
+counted if they are gone, and never make the check invalid.
 """
 
 from collections.abc import Iterator

@@ -1,10 +1,10 @@
-"""The check acknowledgement-levels-hold: what did each level of acknowledgement promise, given what was broken, and was
-it kept?
+"""The check acknowledgement-levels-hold: was a message lost that the durability settings should have kept?
 
-The promise of a level follows from the configuration and from what the faults destroyed. Every lost SEND_OK is a
-violation of acknowledged-survive, under every configuration. This check tells whether the configuration could have kept
-the message (`lost-promised`: the cluster broke its promise) or not (`lost-weak`: that setting never promised it). A
-promise of copies that the faults made impossible is broken even without a loss. Takes O(n) time.
+A send is acknowledged at a level, such as "replicated" or "local". What that level promises follows from the
+configuration and from what the faults destroyed. Every lost SEND_OK is a violation of acknowledged-survive, under every
+configuration. This check tells whether the configuration could have kept the message (`lost-promised`: the cluster
+broke its promise) or not (`lost-weak`: that setting never promised it). A promise of copies that the faults made
+impossible is broken even without a loss. Takes O(n) time.
 """
 
 from collections.abc import Iterator, Mapping

@@ -1,4 +1,4 @@
-"""Compares the first delivery of each delayed message with the time at which it was due."""
+"""Finds delayed messages that were delivered before they were due, and measures how late the others came."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

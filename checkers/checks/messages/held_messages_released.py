@@ -1,7 +1,8 @@
-"""C28, held-messages-released: does a broker release each delayed or committed message, and none before its time?
+"""The check held-messages-released: does each delayed or transactional message reach its topic, and none too early?
 
 Such a message waits in an internal topic, and is then stored again in its own. If the broker no longer waits to do so,
-a missing message is lost (C1). If the message is in its topic and a group never gets it, the check "delivery" fails.
+the check acknowledged-survive reports a missing message as lost. If the message is in its topic and a consumer group
+never gets it, the check "delivery" fails.
 """
 
 from typing import Final

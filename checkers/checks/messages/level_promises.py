@@ -1,4 +1,7 @@
-"""The levels of acknowledgement, and a text for what each one promises. For the check acknowledgement-levels-hold."""
+"""The levels of durability at which a send can be acknowledged, and a sentence on which faults each one survives.
+
+The check acknowledgement-levels-hold puts these sentences into its report.
+"""
 
 from dataclasses import dataclass
 from typing import Final

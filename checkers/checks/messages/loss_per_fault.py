@@ -1,9 +1,9 @@
-"""The check loss-per-fault: how much did each fault cost? RPO as counts and intervals.
+"""The check loss-per-fault: counts the messages that each fault has lost, and how old they were (the RPO).
 
 The check only measures: whether a loss is a violation is decided by acknowledged-survive (a lost SEND_OK always is). A
-bound in the plan turns a measured value into a violation. A lost message counts for every fault that its loss took. The
-check itself knows only the totals; `checkers.explanation.losses.loss_faults` repeats it with the faults that the
-explanation blames.
+limit in the test plan turns a measured value into a violation. A lost message counts for every fault that its loss
+took. The check itself knows only the totals; `checkers.explanation.losses.loss_faults` repeats it with the faults that
+the explanation blames.
 """
 
 from collections import Counter, defaultdict

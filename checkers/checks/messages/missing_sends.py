@@ -1,4 +1,7 @@
-"""Which messages the final read lacks, and where it proves nothing. Shared by the checks of loss."""
+"""Selects the sends whose messages are proven lost, or may be lost, for the checks that report losses.
+
+The proof is the read of all queues at the end of a run. If that read was incomplete, a missing message proves nothing.
+"""
 
 import numpy as np
 

@@ -1,10 +1,11 @@
 """The check no-dirty-reads: did a reader get a message that the final log does not have?
 
-The check needs a decidable drain. The loss of a promised message is a finding of acknowledged-survive; here it is
-reported as the reader saw it. If a promotion by hand took back a message without SEND_OK, that is a note, since nothing
-was promised. Without a promotion, and without a fault that takes a store away, it is a violation: somebody acted on a
-message that never existed. Where reads are committed, as in a Raft group, an election excuses nothing. Where a system
-file does not claim that, a fault or a change of the leader may take back an unacknowledged message.
+The check needs a complete read of the queues at the end of the run. The check acknowledged-survive reports the loss of
+an acknowledged message; here it is reported as the reader saw it. If a promotion by hand took back a message without
+SEND_OK, that is a note, since nothing was promised. Without a promotion, and without a fault that takes a store away,
+it is a violation: somebody acted on a message that never existed. Where reads are committed, as in a Raft group, an
+election excuses nothing. Where the broker does not guarantee that, a fault or a change of the leader may take back an
+unacknowledged message.
 """
 
 from collections.abc import Iterator

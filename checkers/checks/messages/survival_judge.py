@@ -1,4 +1,4 @@
-"""Tells whether the settings promised that an acknowledged message survives the faults that followed it.
+"""Decides for an acknowledged message whether the broker's settings guarantee that it survives the later faults.
 
 A replicated message of m copies survives every kill, pause and partition. A lost disk destroys a copy, and so does a
 power cut unless the copy was synced. After p copies were destroyed, the message is promised only if every quorum still

@@ -1,11 +1,12 @@
 """The check transactions-hold: is every committed transaction delivered, and no other one?
 
-What a transaction means follows from the claims. One of several messages is committed by its commit, and must not show
-in part. A pipeline must have one output for each input below its committed progress.
+What a transaction means depends on the broker. A transaction of several messages is committed by its commit, and must
+not show in part. A pipeline must have one output for each input below its committed progress.
 
 A checked-back transaction is committed if its half message was stored and its local transaction committed. A `commit()`
 that returned promises nothing in RocketMQ 5, and one that failed excuses nothing: the broker has to ask a producer. So
-a missing message counts only after the drain has seen that the masters have no open transaction left.
+a missing message counts only after the lab has seen, at the end of the run, that the masters have no open transaction
+left.
 """
 
 from collections import Counter, defaultdict

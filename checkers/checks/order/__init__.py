@@ -1,1 +1,1 @@
-"""Do all clients see one order of the messages, which agrees with real time?"""
+"""Checks of ordering: do all clients see the messages in one order, and does it agree with real time?"""

@@ -1,4 +1,7 @@
-"""Finds the streams that first-in-first-out judges: what each consumer took out of each queue, and when."""
+"""Extracts from a history the sequence of messages that each consumer took from each queue, for the FIFO check.
+
+Such a sequence, with the times of its deliveries, is called a stream.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

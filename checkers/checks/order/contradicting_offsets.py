@@ -1,8 +1,8 @@
-"""For the check read-as-written: offsets and values that contradict each other, whichever client got them.
+"""Finds two different messages at one offset, one message at several offsets, and messages in the wrong queue.
 
-These are two values at one offset, one value at several, and a value in a queue that it was not sent to. Two promised
-values at one offset are always a violation. After a change of roles an offset may rightly be given again if the other
-value had no promise; that is a note.
+This is a part of the check read-as-written, and compares what all clients saw. Two acknowledged messages at one offset
+are always a violation. After a failover an offset may rightly be given again if the first message was not fully
+acknowledged; that is only noted.
 """
 
 from dataclasses import dataclass

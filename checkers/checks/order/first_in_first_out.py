@@ -1,11 +1,11 @@
-"""The check first-in-first-out: can a queue that is first in, first out explain what each consumer took out of it?
+"""The check first-in-first-out: did each consumer get the messages of a queue in an order that a FIFO queue allows?
 
 The queue is a black box: only what was put in, what came out and when counts, no offset. A stream is one queue as one
 consumer emptied it: by polls of a group (or of one process) that was assigned the queue and read on from its beginning.
 A message that is read again is a redelivery: the first delivery takes the message out, at some instant after the first
 of its deliveries began and before the first of them was over.
 
-Messages without a promise that were read, and then rightly replaced by those of another master (see
+Unacknowledged messages that were read, and then rightly replaced by those of another master (see
 `checkers.facts.queues.queue_logs`), are left out. Streams that may rightly lack messages (filters, positions set beyond
 what was read) are not judged, and neither are those of a group that may have had two masters because a fault of the lab
 did not happen.

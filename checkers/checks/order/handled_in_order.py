@@ -1,5 +1,4 @@
-"""The check handled-in-order: does each consumer group handle the messages of one ordering key in the order of their
-sends?
+"""The check handled-in-order: does each consumer group handle messages with the same ordering key in sending order?
 
 Each sending thread has one key, and a value is `run/thread/counter`. Only the first successful handling counts, since a
 group may go back to an older offset. A message that was lost or never handled is a finding of another check.

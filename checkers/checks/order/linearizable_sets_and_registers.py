@@ -1,5 +1,6 @@
-"""The checks set-keeps-elements, set-elements-stay and registers-linearizable: are the operations on sets and registers
-linearizable? They are given to the judges of `lab check --model set`, `set-full` and `cas-register`.
+"""Three checks of operations on sets and registers: set-keeps-elements, set-elements-stay and registers-linearizable.
+
+They pass the operations to the checkers of `lab check --model set`, `set-full` and `cas-register`.
 
 `lab run` writes no operation on a set or a register; a history that another program wrote in the lab's format may have
 some.

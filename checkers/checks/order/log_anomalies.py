@@ -1,4 +1,4 @@
-"""Finds what keeps the queues of a run from being linearizable logs.
+"""Finds the sends and reads of a run that no linearizable append-only log could have answered as the broker did.
 
 A log is linearizable if an attempt of a send explains each stored message, each offset keeps one message, and no
 operation contradicts an offset that a client had seen before it began. The engine of `lab check` decides the same over

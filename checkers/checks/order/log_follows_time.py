@@ -1,10 +1,9 @@
-"""The check log-follows-time: does the order of the log agree with the order of real time? Exact for queues whose
-offsets are known.
+"""The check log-follows-time: do the offsets in each queue agree with the real-time order of the sends and reads?
 
-Every operation allows a range `[lo, hi]` of log states (state 2k+1: in the middle of the append at offset k; 2L: the
-log holds exactly L). If `a` had ended before `b` began and `lo(a) > hi(b)`, no order of the operations explains both;
-if there is no such pair, raising each operation to the largest `lo` of its predecessors is a legal order. One sweep per
-queue finds the worst pair for every operation.
+The check is exact for queues whose offsets are known. Every operation allows a range `[lo, hi]` of log states (state
+2k+1: in the middle of the append at offset k; 2L: the log holds exactly L). If `a` had ended before `b` began and
+`lo(a) > hi(b)`, no order of the operations explains both; if there is no such pair, raising each operation to the
+largest `lo` of its predecessors is a legal order. One sweep per queue finds the worst pair for every operation.
 
 Reads may lag behind, since consumers read from replicas. So a read can only contradict later appends.
 """

@@ -1,4 +1,4 @@
-"""The check operations-linearizable: do the calls of a workload without messages fit its model?"""
+"""The check operations-linearizable: are the operations of a register, lock or similar workload linearizable?"""
 
 from typing import Final
 

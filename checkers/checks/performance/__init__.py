@@ -1,1 +1,1 @@
-"""How fast is the cluster, and does it stay as fast and as small as it was?"""
+"""Checks of performance: how fast is the cluster, and do its latency and its use of resources stay level over time?"""

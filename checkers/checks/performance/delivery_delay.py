@@ -1,7 +1,7 @@
-"""How long did messages wait for a reader that had read all before them and asked for more? For the check
-nodes-stay-steady.
+"""Measures how long each message took to reach a consumer that was already waiting for it.
 
-Push consumers do not record how long a pull took, since a pull lasts until there is a message. These delays replace it.
+Push consumers do not record how long a pull took, since a pull lasts until there is a message. The check
+nodes-stay-steady uses these delays instead.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,9 +1,9 @@
-"""Does what a node uses, or how long it takes, grow with the number of operations? For the check nodes-stay-steady.
+"""Fits a trend to a node's memory, open files, threads or latency, to tell a leak from a burst or a filling pool.
 
-The slope is the median of the slopes between all pairs of points (Theil-Sen estimator), which a burst does not move.
-Growth must last: each quarter of the run stands above the one before, and most pairs of points rise. So a pool that
-fills up and then stays, and a single jump, do not count. The later half of the run is also judged alone, for growth
-that begins late.
+The check nodes-stay-steady uses it, with the number of operations as the x-axis. The slope is the median of the slopes
+between all pairs of points (Theil-Sen estimator), which a burst does not move. Growth must last: each quarter of the
+run stands above the one before, and most pairs of points rise. So a pool that fills up and then stays, and a single
+jump, do not count. The later half of the run is also judged alone, for growth that begins late.
 """
 
 import math

@@ -1,5 +1,6 @@
-"""The check latency: how long did sends and deliveries take? The check only measures; a bound in the plan turns a value
-into a violation.
+"""The check latency: measures the quantiles of the times that sends and deliveries took.
+
+It fails only if the test plan sets a limit (a bound) and a quantile exceeds it.
 
 A send takes from its invocation to its answer, and without an answer at least its timeout. Its wait for one of the
 lab's clients is measured apart. Only a bound counts from when a send was due, so that no stall hides from it.

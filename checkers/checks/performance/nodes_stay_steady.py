@@ -1,5 +1,4 @@
-"""The check nodes-stay-steady: do nodes that no fault touches stay as small and as fast as they were, and as fast as
-their peers?
+"""The check nodes-stay-steady: does a node without faults leak resources, slow down, or leave requests unanswered?
 
 Memory, open files, threads, waiting requests and latency must not grow with the number of operations (`growth.py`). No
 request may end by its timeout while the node that has its answer serves others (`response_times.py`). No node may be

@@ -1,9 +1,9 @@
-"""Do some sends take longer and longer while most do not: those to one queue, those of one client, every tenth, or all
-at some moments? For the check nodes-stay-steady.
+"""Builds time series that show whether only some sends get slower: those to one queue, of one client, or a few.
 
-The response times of all sends of a node do not show that. So each queue and each client is compared with all sends of
-the same node at the same time, which also leaves out what other work on the machine delays. And the slowest few are
-followed as far as usual sends do not explain them.
+The check nodes-stay-steady needs them, since the response times of all sends of a node hide that every tenth send is
+slow, or all are at some moments. So each queue and each client is compared with all sends of the same node at the same
+time, which also leaves out what other work on the machine delays. And the slowest few are followed as far as usual
+sends do not explain them.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,7 @@
-"""How long after its leader did each replica have what was written? For the check nodes-stay-steady.
+"""Measures how far each follower lagged behind its leader over time, for the check nodes-stay-steady.
 
-Clients ask only the leader, so a slow replica would go unseen. The lab's status questions show where the leader's log
-ended at certain instants; in between it is taken to grow evenly.
+Clients ask only the leader, so a slow replica would go unseen. The lab's status polls show where the leader's log ended
+at certain instants; in between it is taken to grow evenly.
 """
 
 from collections.abc import Iterator, Mapping

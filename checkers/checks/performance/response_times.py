@@ -1,9 +1,9 @@
-"""How long did each node take to answer, and which requests did it not answer while it served others? For the check
-nodes-stay-steady.
+"""Collects each node's response times, and the requests that it left unanswered while it served others.
 
-A request that ends by its timeout proves little alone: an overloaded node answers nobody in time, and a client's
-process that stalls receives nothing. But if the same node was asked later by clients of the same process and
-answered them soon, in every quarter of the wait, neither was late: the node forgot the answer.
+The check nodes-stay-steady judges them. A request that ends by its timeout proves little alone: an overloaded node
+answers nobody in time, and a client's process that stalls receives nothing. But if the same node was asked later by
+clients of the same process and answered them soon, in every quarter of the wait, neither was late: the node forgot the
+answer.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,1 +1,1 @@
-"""Do the replicas of a group agree on their leader and on their log?"""
+"""Checks of replication: do the replicas of a group agree on their leader and on their log?"""

@@ -1,9 +1,10 @@
-"""Did an acknowledgement promise more copies than the faults allowed? For the check one-leader-per-term or, without its
-terms, for acknowledgement-levels-hold.
+"""Finds sends that were acknowledged as replicated while faults kept the leader from reaching enough replicas.
 
 For example, a master answers that two brokers have a message while its only slave is dead, or that all replicas in
 sync have it while one of them is cut off. Only a send that lies wholly within proven faults counts, so one that was
 under way at an injection or a healing is never reported.
+
+The check one-leader-per-term reports them or, where no terms are known, acknowledgement-levels-hold.
 """
 
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Did a leader acknowledge sends although it was deposed? For the check one-leader-per-term."""
+"""Finds sends that a leader acknowledged after a newer one had replaced it, for the check one-leader-per-term."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

@@ -1,11 +1,12 @@
-"""The check positions-go-forward: do the positions of a node only go forward, and does a new leader keep what the old
-one had acknowledged?
+"""The check positions-go-forward: does a node's term, commit position or end of a queue ever go backwards?
 
-Within one incarnation of a node the term, the commit position, the begin of the log and the ends of queues (as
-consumers see them) never go back, and the commit position never passes the end of the log. A leader that serves shows
-each queue at least as far as anybody was promised in its term or an earlier one. After a restart the commit position
-may begin lower; replicas-agree judges what is below it. Answers that overlap in time are not ordered. Takes O(n log n)
-time in status answers and promises.
+It also asks whether a new leader keeps what the old one had acknowledged.
+
+Between two restarts of a node the term, the commit position, the begin of the log and the ends of queues (as consumers
+see them) never go back, and the commit position never passes the end of the log. A leader that serves shows each queue
+at least as far as anybody was promised in its term or an earlier one. After a restart the commit position may begin
+lower; replicas-agree judges what is below it. Answers that overlap in time are not ordered. Takes O(n log n) time in
+status answers and promises.
 """
 
 from collections.abc import Iterator, Sequence

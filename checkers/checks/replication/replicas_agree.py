@@ -1,10 +1,11 @@
-"""The check replicas-agree: do the replicas of a group hold the same log, and all of what was promised?
+"""The check replicas-agree: do the replicas of a group hold the same log, with every acknowledged message in it?
 
-In the words of Raft, the index of a record is its log offset in bytes, its term is an epoch (number and random id), and
-committed is what the strongest replica had acknowledged (`commit` of a dump). In a Raft group a term is its number
-alone, whoever led it, and every replica reports its own commit position. Final dumps (D7) are compared pairwise, and
-every dump with the next one of the same node, and with what the node called committed while it ran. Replicas that
-only list their messages are compared by `compare_messages`.
+It reads dumps: listings of each replica's log, record by record. In the words of Raft, the index of a record is its log
+offset in bytes, its term is an epoch (number and random id), and committed is what the strongest replica had
+acknowledged (`commit` of a dump). In a Raft group a term is its number alone, whoever led it, and every replica reports
+its own commit position. The dumps from the end of the run are compared pairwise, and every dump with the next one of
+the same node, and with what the node called committed while it ran. Replicas that only list their messages are compared
+by `compare_messages`.
 """
 
 from bisect import bisect_left

@@ -1,10 +1,10 @@
-"""For the check replicas-agree: do the replicas' logs hold what clients were told?
+"""Compares the records in the replicas' logs with the offsets and terms that clients saw, for replicas-agree.
 
-A record carries its queue and its position there. If the final drain read a message elsewhere, the index that leads
-readers does not point to the record with that position. If no replica holds a record of a message that was read, the
-index points to no record. And in a Raft group a message was acknowledged in the term of its record or, by a leader that
-was elected again, in a later one. A comparison of the replicas finds none of this, since all may hold the same. Takes
-O(entries read + records) time.
+A record carries its queue and its position there. If the final read of the queues found a message elsewhere, the index
+that leads readers does not point to the record with that position. If no replica holds a record of a message that was
+read, the index points to no record. And in a Raft group a message was acknowledged in the term of its record or, by a
+leader that was elected again, in a later one. A comparison of the replicas finds none of this, since all may hold the
+same. Takes O(entries read + records) time.
 """
 
 from collections.abc import Sequence

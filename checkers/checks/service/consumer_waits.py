@@ -1,4 +1,4 @@
-"""The long waits of messages for their consumers that are no fault's downtime. A part of recovery-time."""
+"""Reports long waits of messages for their consumers that no fault accounts for, for the check recovery-time."""
 
 from collections.abc import Iterator
 from typing import Any

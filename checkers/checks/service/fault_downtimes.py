@@ -1,4 +1,7 @@
-"""The downtime of each fault: its longest outage, or without one the longest time in which one may have gone unseen."""
+"""Computes a lower and an upper bound of the downtime that each fault caused, from the outages of a run.
+
+That is the fault's longest outage or, if it had none, the longest time in which one may have gone unseen.
+"""
 
 from bisect import bisect_right
 from collections import defaultdict

@@ -1,10 +1,11 @@
-"""Was a group that elects still catching up when the drain gave up waiting for equal replicas (D4), or does it hang?
-For the check progress-with-quorum.
+"""Tells a slow replica group from a hung one: were its followers still catching up when the lab stopped waiting?
 
-A follower of a RocketMQ release may need minutes to catch up on a busy machine, and nobody promises how long. The last
-answers before the deadline decide. The group was merely late if one leader serves in one term, has committed all that
-it holds and is named by every name server, and if its followers are equal to it or came nearer. A follower that lacks
-something and makes no progress, or does not answer, hangs. So does a group that changes its leader, or has none.
+At the end of a run the lab waits for equal replicas, and the check progress-with-quorum judges a group that missed the
+deadline. A follower of Apache RocketMQ may need minutes to catch up on a busy machine, and nobody promises how long.
+The last answers before the deadline decide. The group was merely late if one leader serves in one term, has committed
+all that it holds and is named by every name server, and if its followers are equal to it or came nearer. A follower
+that lacks something and makes no progress, or does not answer, hangs. So does a group that changes its leader, or has
+none.
 
 This module also tells whether a group that answered no send was merely slow under too much load: a group that works
 goes on committing.

@@ -1,4 +1,7 @@
-"""States as exemptions of progress-with-quorum the times in which a group acknowledged nothing, and did not have to."""
+"""Lists the gaps between acknowledgements that the availability check tolerates, each with its reason.
+
+The check is progress-with-quorum. The reason is the grace period after a fault, or that the test plan paused the load.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Lists each outage of a run once, although it shows in the timelines of its queues, its group and the cluster."""
+"""Picks the outages that a verdict lists, each once, although it was measured for its queues, group and cluster."""
 
 from collections.abc import Collection, Iterable
 from typing import Any

@@ -1,9 +1,8 @@
-"""The check monitoring-notices: would the monitoring have reported the faults? Measures the time to detection of every
-fault, and finds faults that went unnoticed and false alarms.
+"""The check monitoring-notices: how soon did an alert report each fault, and were there missed faults or false alarms?
 
 An alert belongs to the faults during which it begins, or within 15 s after their healing and before the next fault. Up
-to 30 s after a healing it still has a cause, since replicas catch up. The findings are notes unless the plan has the
-bound `detect_s`; a fault that was healed sooner than that need not be noticed. What operators do on purpose needs no
+to 30 s after a healing it still has a cause, since replicas catch up. The check fails only if the test plan sets the
+limit `detect_s`; a fault that was healed sooner than that need not be noticed. What operators do on purpose needs no
 alert, and explains those that come.
 """
 

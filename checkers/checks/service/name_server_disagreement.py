@@ -1,4 +1,4 @@
-"""For how long did name servers give different answers about one group? Measured for routes-lead-to-leaders.
+"""Measures how long RocketMQ's name servers gave different routes for one broker group, for routes-lead-to-leaders.
 
 An answer is true of some instant between its question and its arrival, and name servers are asked again and again. So
 between two equal answers a name server certainly gave that answer, and around a change it may have given either.

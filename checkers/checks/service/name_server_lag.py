@@ -1,6 +1,7 @@
-"""Measures how far name servers lag behind the brokers.
+"""Measures how long RocketMQ's name servers went on listing a former leader, or a broker that was down.
 
-For how long did name servers lag behind a change of leader, and behind each other? Measured for routes-lead-to-leaders.
+The check routes-lead-to-leaders reports the lag behind a change of leader and behind each other, and recovery-time how
+long a broker that was away stayed listed.
 """
 
 from bisect import bisect_left, bisect_right

@@ -1,7 +1,8 @@
-"""Finds the groups that did not serve again after all faults were healed. A part of progress-with-quorum.
+"""Finds the replica groups that did not serve again after all faults were healed, for the check progress-with-quorum.
 
-A group that was not ready at the drain's deadline never recovered, unless it served and its followers were still
-catching up (`follower_catch_up.py`). Nor did one that acknowledged nothing any more, or recovered only by a restart.
+A group that was not ready when the lab stopped waiting at the end of the run never recovered, unless it served and its
+followers were still catching up (`follower_catch_up.py`). Nor did one that acknowledged nothing any more, or recovered
+only by a restart.
 """
 
 from collections.abc import Sequence

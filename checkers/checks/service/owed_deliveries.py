@@ -1,4 +1,4 @@
-"""Finds the times in which a group owed deliveries, or was expected to deliver, and its readers waited in vain."""
+"""Finds the times in which consumers waited in vain for messages although their replica group was able to serve."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

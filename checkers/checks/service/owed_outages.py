@@ -1,4 +1,7 @@
-"""Describes an outage in which a group had to serve, and finds what outside the brokers may have caused it."""
+"""Describes an outage of a replica group that was able to serve, and finds out whether the test machine caused it.
+
+The machine may have paused, been overloaded, or left the nodes without a CPU.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

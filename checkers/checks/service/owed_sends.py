@@ -1,4 +1,4 @@
-"""Finds the parts of the outages of sends in which a group owed service, or was expected to serve.
+"""Finds the times in which a replica group acknowledged no sends although the faults left it able to serve.
 
 Service is owed if the group had to serve whichever node led it, and expected if it was able to. An outage is a
 violation in the first case, and undecided in the second.

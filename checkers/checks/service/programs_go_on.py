@@ -1,7 +1,6 @@
-"""The check programs-go-on: did a user's own programs go on after the faults, and handle each message as often as
-demanded?
+"""The check programs-go-on: did the user's producers and consumers resume after the faults, and handle each message?
 
-`checkers.programs` decides that from the events about the programs.
+`checkers.programs` decides that, and whether a message was handled too often, from what the lab saw of the programs.
 """
 
 from typing import Final

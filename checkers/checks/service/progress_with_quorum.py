@@ -1,4 +1,4 @@
-"""The check progress-with-quorum: does a group serve whenever it is able to?
+"""The check progress-with-quorum: does a replica group keep serving whenever enough of its nodes are up and connected?
 
 `checkers.facts.serving` says when it is able, and when it certainly owes service. After a grace period, every window
 must see an acknowledgement, and a delivery where messages wait; otherwise the group has an outage. An outage is a

@@ -1,4 +1,4 @@
-"""The check recovery-time: for how long was the service down, after each fault and without one?
+"""The check recovery-time: measures how long sends and deliveries stopped after each fault (the RTO), or without one.
 
 A downtime is an interval. Its lower end is what the history proves, and its upper end what it allows. Every table,
 summary and bound takes the figures from this check's record.

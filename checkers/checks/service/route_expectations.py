@@ -1,5 +1,7 @@
-"""What could a name server know? Indexes the real leaders, the dead brokers and the faults in between, for
-routes-lead-to-leaders."""
+"""Indexes who led, which brokers were dead and what was cut off at each time: what a name server could have known.
+
+The check routes-lead-to-leaders compares the answers of RocketMQ's name servers with this.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The check routes-lead-to-leaders: do name servers lead clients to the leaders that serve?
+"""The check routes-lead-to-leaders: do RocketMQ's name servers list each new leader, and drop dead brokers, in time?
 
 Name servers are independent and may lag behind a change, up to bounds that follow from their timers. A leader that
 serves must be listed within the registration interval and some slack; the view of a client may be older by its refresh

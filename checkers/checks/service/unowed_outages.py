@@ -1,4 +1,7 @@
-"""Names the outages that pass although all nodes that a send needs may have run. A part of progress-with-quorum."""
+"""Lists the outages that the availability check lets pass although all needed nodes may have run, with the reason.
+
+For example, restarted nodes had to catch up from a node that was still down. The check is progress-with-quorum.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import product

@@ -1,4 +1,4 @@
-"""Which readers waited for messages of a group that were there, and got none?
+"""Works out when consumers were asking a replica group for messages that it had stored, and got none.
 
 Each consumer group is judged by itself, and so are all other readers together: what one of them gets says nothing about
 the others. Of a push consumer only what it got is recorded, and it asks all the time. A member that polls and handles

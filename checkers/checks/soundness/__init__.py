@@ -1,1 +1,4 @@
-"""Did the run test what it says? Its history, the proofs of its faults, its processes and its invariants."""
+"""Checks of the test itself: is the history well-formed, and did the faults take effect?
+
+Two more ask whether the servers' processes stayed healthy, and whether a simulation's invariants held.
+"""

@@ -1,5 +1,7 @@
-"""Did the machine's stalls keep a run from testing what its plan says? For the checks history-sound and
-faults-proven."""
+"""Decides whether the test machine froze for so long that a fault or the load did not happen as planned.
+
+The checks history-sound and faults-proven then make the verdict unknown.
+"""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,8 +1,9 @@
 """The check faults-proven: did every fault take effect, and was every one healed?
 
-A fault that the probes did not confirm makes the run unknown, and so does a proof that the rest of the history
-contradicts. If the plan allows it, a fault that touched nothing is skipped and counted. The run is also
-unknown if no fault of a broker put messages at risk (`checkers/results/risk.py`).
+The lab probes the effect of each injection and each healing. A fault that the probes did not confirm makes the run
+unknown, and so does a proof that the rest of the history contradicts. If the plan allows it, a fault that touched
+nothing is skipped and counted. The run is also unknown if no fault of a broker put messages at risk
+(`checkers/results/risk.py`).
 """
 
 from collections import Counter

@@ -1,8 +1,9 @@
-"""The check history-sound: is the history itself sound, and did enough happen in it to judge the run?
+"""The check history-sound: is the history well-formed, and did enough happen in it to judge the run?
 
 Rules 1 to 6 (dense indices and monotonic time; completions match; one outstanding operation a process; nothing after an
 unknown outcome; unique values; no values of another run) concern the evidence itself. If one is broken, the whole run
-is unknown, whatever the other checks found. The gates then demand a minimum of activity.
+is unknown, whatever the other checks found. Then the *gates* demand a minimum of activity, such as 100 acknowledged
+sends.
 """
 
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The check invariants-hold: did every broker keep its promises at every step of a simulated run?
+"""The check invariants-hold: reports the brokers' internal invariants that were broken during a simulated run.
 
 The simulation checks the invariants while it runs, and records those that break (`lab.simulation.invariants`).
 """

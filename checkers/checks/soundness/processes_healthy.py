@@ -1,5 +1,6 @@
-"""The check processes-healthy: did a process exit that nobody had stopped, did a node fail to start again, did a crash
-take a topic or a consumer group, and did a node log a line that it must never log?
+"""The check processes-healthy: did a server exit by itself, fail to restart, or log a line that it must never log?
+
+It also reports topics and consumer groups that a crash has removed.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

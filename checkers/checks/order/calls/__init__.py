@@ -1,4 +1,5 @@
-"""The parts of checks that only a workload without messages needs. A check imports them when it meets such a run.
+"""The parts of checks for workloads that use a register, a lock or a similar object instead of sending messages.
 
-`judged_calls` belongs to operations-linearizable, and `call_risks` to faults-proven.
+A *call* is one operation of such a workload, such as `write(1)`. A check imports these modules only when it meets such
+a run: `judged_calls` belongs to operations-linearizable, and `call_risks` to faults-proven.
 """

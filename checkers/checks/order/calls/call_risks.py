@@ -1,6 +1,7 @@
-"""The rule of `checkers.results.risk` for workloads without messages.
+"""Decides for each fault in a register, lock or similar workload whether it could have revealed a lost write.
 
-A fault has put something at risk if an answer after it depends on a change before it.
+It could if a response after the fault depends on a write before it. `checkers.results.risk` says what follows for the
+verdict if no fault could.
 """
 
 from collections.abc import Iterator, Sequence

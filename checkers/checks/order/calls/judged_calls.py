@@ -1,7 +1,9 @@
-"""Judges the calls of a workload without messages, for the check operations-linearizable.
+"""Checks the operations of a register, lock or similar workload against its model, and finds lost writes.
+
+This is the body of the check operations-linearizable.
 
 The engine of `lab check --model` decides. This module adds what only a run knows: whether each key was read after the
-faults, whether changes are lost, and the nodes and faults of a counter-example.
+faults, whether writes are lost, and the nodes and faults of a counter-example.
 """
 
 import re

@@ -1,8 +1,9 @@
-"""Decides what the kept keys of a user's workload prove.
+"""Decides whether a key that was written once, and is missing at the end of the run, was lost or has only expired.
 
-The lab changes such a key once, and reads it only at the end. A correct server may have expired it by then, or may
-reject the read that the lab has made up for it. If that also happens without a fault, the kept keys prove neither loss
-nor safety. To find out, the lab repeats the calls of a missing key on a *control key* after the faults.
+In a user's workload the lab writes some *kept keys* once, and reads them only at the end. A correct server may have
+expired such a key by then, or may reject the read that the lab has made up for it. If that also happens without a
+fault, the kept keys prove neither loss nor safety. To find out, the lab repeats the calls of a missing key on a
+*control key* after the faults.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

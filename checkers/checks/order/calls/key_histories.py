@@ -1,4 +1,4 @@
-"""Asks a workload's model what the answers on one key say about earlier changes.
+"""Finds out whether a read depends on an earlier write or has lost it, by checking the history without that write.
 
 Take `write(1)`, a kill, and `read() → 1`. Without the write, the read is illegal, so it depends on that change. With
 `read() → null` the history is legal only without the write, so that change is lost. Both questions work for any model.
