@@ -1,4 +1,7 @@
-"""For which sends the final read (drain), or else the dumps of the replicas' logs, can prove a loss."""
+"""Selects the sends whose messages had to be there at the end of a run, so that their absence proves a loss.
+
+The evidence is the final read of all queues or, where that proves nothing, the dumps of the replicas' logs.
+"""
 
 from collections.abc import Iterable, Iterator
 

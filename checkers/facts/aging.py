@@ -1,4 +1,4 @@
-"""What a run has seen of its stores before its first fault, if its plan ages them."""
+"""Reads from a history whether the run filled the brokers' stores before its first fault, and when that ended."""
 
 from typing import Final
 

@@ -1,9 +1,9 @@
-"""Decides for which queues a missing message is proven to be lost, by what the drain phase did and read.
+"""Decides for each queue whether the read at the end of a run was complete, so that a missing message is proven lost.
 
-That holds only where the drain kept its rules (`DrainRule`): every fault healed and proven so (D2),
-everything running (D3), replicas equal (D4), a sentinel acknowledged after all of it (D5), the queue read twice up to
-that sentinel with one result (D6), and no retention (D10). What the lab reports about a step is checked against the
-history wherever the history can tell.
+That last phase of a run is called the drain. It proves a loss only where it kept its rules (`DrainRule`): every fault
+healed and proven so (D2), everything running (D3), replicas equal (D4), a last marker message acknowledged after all of
+it (D5), the queue read twice up to that marker with one result (D6), and no retention (D10). What the lab reports about
+a rule is checked against the history wherever the history can tell.
 """
 
 from collections.abc import Mapping, Sequence

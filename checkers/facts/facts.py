@@ -1,4 +1,8 @@
-"""Works out the `Facts` of a history once, for all checks."""
+"""Derives from a run's history all that the checks share, such as its faults, queue contents and lost messages.
+
+`gather` does so once and returns a `Facts` object. This module also reads how the tested cluster differs from the one
+that the user has described.
+"""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,6 +1,7 @@
-"""Gives each send its one fate. Checks, tables, JSON and the report all count this array, `Facts.fates`.
+"""Decides what became of each sent message: for example, it was read back, removed by retention, or lost.
 
-Each fate needs its own evidence, and a message without any is undecided. `checkers.recount` checks the result.
+That is its `Fate`. Checks, tables, JSON and the report all count this one array, `Facts.fates`. Each fate needs its own
+evidence, and a message without any is undecided. `checkers.recount` checks the result.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,8 @@
-"""The sends that each fault has met: in the window before it, while it lasted, and in the connections that it held."""
+"""Counts for each fault the sends that it affected, to tell whether it has tested anything.
+
+These are the sends while it lasted, those in connections that it held up, and those just before it, while the lab
+blocked replication or fsync.
+"""
 
 from collections.abc import Mapping
 from typing import Final

@@ -1,7 +1,7 @@
-"""When the lab's producers were told to send nothing: before the load began, and during the steps that stop it.
+"""Finds the times in which producers were told to send nothing, which count as neither uptime nor downtime.
 
-Such a step is no fault. Nobody asks for the service meanwhile, so idle time counts neither as downtime nor as uptime.
-All times are nanoseconds.
+The load is idle before it begins, and during the plan's steps that stop it. Such a step is no fault. All times are
+nanoseconds, and a *gate* is a minimum of activity that a valid run needs.
 
 These rules follow from that:
 

@@ -1,5 +1,7 @@
-"""What each node answered, to the lab and to clients, indexed by the time of the request. Checks ask for the answers
-during each fault, and would otherwise read the whole run once for every fault."""
+"""Indexes each node's responses by the time of the request, so that checks can look up those during a fault.
+
+It has the responses to the lab and to clients. Without it, checks would read the whole run once for every fault.
+"""
 
 from bisect import bisect_left, bisect_right
 from operator import attrgetter

@@ -1,4 +1,4 @@
-"""Reads what nodes and name servers reported about themselves: status, elections, group memberships and routes.
+"""Parses what the servers reported during a run into typed values: status polls, elections, memberships and routes.
 
 Every answer was true at some instant between the question and the answer. Events that cannot be read are counted and
 left out, so that a check that needs them can say so; no strange value raises an exception.

@@ -1,5 +1,7 @@
-"""Converts what earlier releases stored about users' programs. Their histories have findings and figures as events, and
-lack the observations from which those are derived today."""
+"""Reads the results about users' producers and consumers from histories that earlier brokerlab releases stored.
+
+Those histories have the results as events, and lack the observations from which they are derived today.
+"""
 
 import contextlib
 from collections.abc import Iterator

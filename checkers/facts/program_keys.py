@@ -1,5 +1,7 @@
-"""Collects what was observed of each key of a user's programs: who reported it, whether the topic has it, and who
-handled it. The page, `lab export` and `lab show KEY` all read this, so they agree with each other and with the verdict.
+"""Collects for each message of a user's application who sent it, whether the topic has it, and who handled it.
+
+A message is known by its key: the id that the programs print, such as an order number. The report, `lab export` and
+`lab show KEY` all read this, so they agree with each other and with the verdict.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

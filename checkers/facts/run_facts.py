@@ -1,4 +1,7 @@
-"""`Facts`: all that the checks need to know about a run, in one object. `checkers.facts.facts` works it out."""
+"""`Facts`, the input of every check: a run's history with its faults, its queue contents and its lost messages.
+
+`checkers.facts.facts` derives it.
+"""
 
 from dataclasses import dataclass, field
 from typing import Any

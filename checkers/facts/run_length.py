@@ -1,6 +1,7 @@
-"""Why a run was shorter or longer than planned.
+"""Reads from a history why a run was shorter or longer than planned.
 
-Runs that did not reach their planned end: the lab was about to run out of disk or memory, or it died.
+It was shorter if the lab was about to run out of disk or memory, or died. It was longer if it waited for enough sends,
+for a failover or for a restart.
 """
 
 from dataclasses import replace

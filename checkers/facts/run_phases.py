@@ -1,4 +1,4 @@
-"""Reads the phases of a run from the lab's events."""
+"""Reads from a history when the load began and ended, and whether the final read of the queues was finished."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Finds when a run began by the wall clock, and how faults shifted the nodes' clocks, to place the lines of logs."""
+"""Finds a run's wall-clock start and how faults shifted the nodes' clocks, to align server logs with the history."""
 
 from collections.abc import Iterator
 from datetime import datetime

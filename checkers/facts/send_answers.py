@@ -1,7 +1,7 @@
-"""Tells apart how sends were answered: with the promise SEND_OK, with a weaker status, with a refusal, or not at all.
+"""Classifies the response to each send: fully acknowledged (SEND_OK), a weaker status, refused, or none at all.
 
-A group that never promises anything serves as well as it can when it stores a message: a SYNC_MASTER without a slave
-answers SLAVE_NOT_AVAILABLE to every send. There a weaker status counts as the promise.
+A broker group that never gives a full acknowledgement serves as well as it can when it stores a message: a SYNC_MASTER
+without a slave answers SLAVE_NOT_AVAILABLE to every send. There a weaker status counts as the acknowledgement.
 """
 
 from typing import Final

@@ -1,4 +1,4 @@
-"""Arithmetic on spans of time, each of which is (begin, end) in nanoseconds."""
+"""Helpers for time intervals (begin, end) in nanoseconds: summing, clipping, subtracting, and indexes by time."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Renders what the checks find as text: times, names, sends and other events of a history."""
+"""Formats times, node names, sends and other events of a history for the sentences in which checks report anomalies."""
 
 from collections.abc import Iterable
 from itertools import chain

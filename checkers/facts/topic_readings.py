@@ -1,9 +1,10 @@
-"""Decides which messages of an application are lost, by the readings of its topics.
+"""Decides which messages of a user's application are lost, from the times at which its test read the whole topic.
 
-The history of a user's own program has no drain. Whenever its test asked which keys are lost, the lab read the whole
-topic from its masters, and checked before and after that these masters serve, that all name servers know them, and that
-they have indexed everything. So a key is lost if it was acknowledged before such a reading began and no message has it.
-A key that was acknowledged later is undecided.
+Such a run does not end with the lab's usual read of all queues. A message is known by its key, the id that the
+application printed. Whenever its test asked which keys are lost, the lab read the whole topic from its masters, and
+checked before and after that these masters serve, that all name servers know them, and that they have indexed
+everything. So a key is lost if it was acknowledged before such a reading began and no message has it. A key that was
+acknowledged later is undecided.
 """
 
 import numpy as np

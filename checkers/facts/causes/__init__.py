@@ -1,1 +1,1 @@
-"""Why a message is missing: the fault that cost it, or the limit or command that may remove it."""
+"""Finds out why a message is missing: a fault lost it, or a retention limit or an operator's command removed it."""

@@ -1,4 +1,8 @@
-"""Finds the losses that the settings allow at every level of acknowledgement. Checks and explanations both ask here."""
+"""Finds the lost messages that no acknowledgement could have protected, since the broker's settings allow their loss.
+
+For example, an operator had switched off a safeguard, or the broker removed the message for a consumer that never got
+the response. Checks and explanations both ask here.
+"""
 
 from collections.abc import Iterator
 from itertools import pairwise

@@ -1,6 +1,7 @@
-"""Decides whether the nodes of a group can have deleted the beginning of their logs, apart from the topic's limits.
+"""Decides whether brokers can have deleted their oldest log files by themselves, for example since a disk was full.
 
-A log that begins late proves no deletion: its node may never have copied the older part, or may have lost it.
+This is apart from the topic's retention limits. A log that begins late proves no deletion: its node may never have
+copied the older part, or may have lost it.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Reads the events ``extent``, which say what a queue held at some time before the final read."""
+"""Reads the lab's samples of each queue's size and offset range during a run (the history's `extent` events)."""
 
 from collections.abc import Iterable
 from typing import Final

@@ -1,5 +1,7 @@
-"""Finds the fault that cost a message by the change of term that replaced the log which held the message, or else by
-time. Where the loss has an explanation, that takes precedence (`checkers/explanation/losses/loss_faults.py`)."""
+"""Finds the fault that lost a message: by the leader change that replaced its log, or else by the time of the fault.
+
+Where the loss has an explanation, that takes precedence (`checkers/explanation/losses/loss_faults.py`).
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

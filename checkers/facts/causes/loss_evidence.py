@@ -1,5 +1,6 @@
-"""Finds evidence for how messages were lost: which node acknowledged them, which node became leader without them,
-and why that node did not have them. A function returns None if the history does not prove its answer.
+"""Finds out which node acknowledged some lost messages, which node became leader without them, and why it lacked them.
+
+The explanations of a loss build on this evidence. A function returns None if the history does not prove its answer.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Divides the lost messages into parts that have the same evidence, so that each part can have its own cause."""
+"""Groups a run's lost messages by their evidence, such as the node that acknowledged them, to explain each apart."""
 
 from collections.abc import Sequence
 from dataclasses import replace

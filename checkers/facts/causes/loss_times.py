@@ -1,4 +1,4 @@
-"""For each lost message, the time in which a fault must have struck to be its cause."""
+"""Computes for each lost message the time span in which a fault must have struck to be the cause of the loss."""
 
 from dataclasses import dataclass
 from typing import Final

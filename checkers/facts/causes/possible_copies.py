@@ -1,6 +1,7 @@
-"""Counts how many replicas can have got a message in a span of time, by the faults that are proven.
+"""Computes how many replicas can have received a message in a time span, given the nodes and links that were down.
 
-The count is an upper bound. So a promise that needs more copies was certainly broken, even if no message is lost.
+The count is an upper bound. So an acknowledgement that guarantees more copies was certainly false, even if no message
+is lost.
 
 Only a fault that lasted for the whole span takes a replica away. If an answer names no node, the best node that may
 have led counts.

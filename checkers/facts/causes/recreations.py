@@ -1,7 +1,7 @@
-"""Finds the queues that a command has deleted, and that count their positions from the start again.
+"""Finds the queues that an operator's command has deleted and whose offsets then started again.
 
-The messages from before the deletion then have no claim to their positions. Whether they were allowed to go is for
-`checkers.facts.causes.removals` to decide.
+The messages from before the deletion then share their offsets with new ones, which is no anomaly. Whether they were
+allowed to go is for `checkers.facts.causes.removals` to decide.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""Decides which missing messages a command with `may_remove` excuses, and which other steps are its confounders."""
+"""Decides which missing messages an operator's command was allowed to delete (`may_remove`), so that they are not lost.
+
+It also finds the faults and other commands that could have removed the same messages, which leaves them undecided.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

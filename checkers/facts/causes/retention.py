@@ -1,4 +1,4 @@
-"""Decides which missing messages the topic's own limits have removed, or a command that may. Those are not lost.
+"""Decides which missing messages are not lost, since a retention limit or a permitted operator's command deleted them.
 
 With `max_msgs=100`, the final read of 400 messages may lack the first 300. If it lacks 350, then 50 are lost, and so is
 one that it lacks between two others. A message counts as removed only if no older one has stayed, and if a limit was

@@ -1,7 +1,7 @@
-"""Narrows down when each message left its queue, by the extents that the lab has recorded and by the clients' reads.
+"""Narrows down when each message left its queue, from the clients' reads and the lab's samples of the queue.
 
-An extent with positions or values shows which messages are gone. A count shows only whether all the messages that are
-missing in the end were still there, or none of them.
+A sample with offsets or values shows which messages are gone. One with only a count shows whether all the messages that
+are missing in the end were still there, or none of them.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Proves from the status answers that the next leader never had the lost messages, whatever held its replication up."""
+"""Proves from the nodes' status polls that a new leader's log ended before the lost messages, so it never had them."""
 
 from dataclasses import dataclass
 

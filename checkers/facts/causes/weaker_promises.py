@@ -1,4 +1,4 @@
-"""Finds the groups whose acknowledgements came to promise fewer copies than at the beginning of the run."""
+"""Finds the replica groups whose acknowledgements came to guarantee fewer copies during a run, as when members left."""
 
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect

@@ -1,4 +1,4 @@
-"""Reads since when a node has run with settings that promise less than the plan's, after an operator's command."""
+"""Reads from a history when an operator's command made a node's durability settings weaker than those it began with."""
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum

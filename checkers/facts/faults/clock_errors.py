@@ -1,4 +1,4 @@
-"""Bounds how much older than its true age a message can have looked to a node, because of faults of clocks."""
+"""Computes how far clock faults can have shifted a node's time, and so made a message look older than it was."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final

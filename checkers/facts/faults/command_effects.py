@@ -1,4 +1,4 @@
-"""Finds what an operator's commands are recorded to have done to the cluster, apart from removing messages."""
+"""Finds the leader changes, node exits and topic deletions that only an operator's command can explain."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Reads the operators' commands of a run."""
+"""Reads from a history the operator's commands that a test plan ran: their output, and what they may delete."""
 
 import shlex
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,7 @@
-"""Tells when a step of a run can have done harm, so that it is a confounder of an exemption
-(`checkers.results.exemptions`).
+"""Finds the faults and commands that were active around a time, and so may be the true cause of an excused anomaly.
 
-Every kind of step can, whatever it is meant to do. Only its times, its targets and recorded evidence rule one out.
+`checkers.results.exemptions` calls them confounders. Every kind of fault or command can be one, whatever it is meant to
+do. Only its times, its targets and recorded evidence rule it out.
 """
 
 from collections.abc import Iterable

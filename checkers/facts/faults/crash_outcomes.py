@@ -1,7 +1,7 @@
 """Finds what went wrong after crashes: nodes that did not start, and topics and consumer groups that vanished.
 
-Each has an `Exemption` if the plan or the system's claims account for it. Every exit counts as a crash for topics and
-groups, whoever ended the process.
+Each has an `Exemption`, the reason why it is no violation, if the test plan or the broker's declared behaviour accounts
+for it. Every exit counts as a crash for topics and groups, whoever ended the process.
 
 A start has failed if the node exits; under a supervisor, if it does so three times in a row while all others run. A
 topic has vanished if the node still denies it when the healed cluster has had its time to recover, or if a send has

@@ -1,4 +1,7 @@
-"""What the steps deploy have done: when members were away, and which filters a consumer group has had."""
+"""Reads when a test plan stopped, started or reconfigured consumers, as a deployment of an application would.
+
+From these `deploy` steps follow the times in which a queue had no consumer, and the filters that a consumer group had.
+"""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Finds the answers that disprove a fault: they came from a node that should have been down or cut off."""
+"""Finds responses that show that a fault did not work: they came from a node that should have been down or cut off."""
 
 from collections.abc import Sequence
 from typing import NamedTuple

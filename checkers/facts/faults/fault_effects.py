@@ -1,4 +1,4 @@
-"""What a fault does to its targets, as its event records it. Checks ask for effects and never for a fault's name."""
+"""`Effect`: the things that a fault can do to its targets. Checks ask for these, and never for a fault's name."""
 
 from enum import StrEnum
 from typing import Final

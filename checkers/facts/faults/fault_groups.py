@@ -1,4 +1,4 @@
-"""Tells which groups a fault can have disturbed directly, where groups have no node in common."""
+"""Tells which replica groups a fault can have disturbed directly, in a cluster whose groups share no node."""
 
 from collections.abc import Iterable, Mapping
 

@@ -1,4 +1,7 @@
-"""What each fault of a run has met, for the rule of `checkers.results.risk`."""
+"""Decides for each fault of a run whether it could have revealed a loss: did it hit a replica with messages at risk?
+
+For a power cut it also asks whether there was unsynced data. `checkers.results.risk` says what follows for the verdict.
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

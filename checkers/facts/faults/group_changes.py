@@ -1,4 +1,4 @@
-"""When did a group of brokers have the load's topic? A plan may add a group during the load, or remove one."""
+"""Tells when a broker group served the tested topic, since a test plan may add or remove a group during the load."""
 
 from typing import Final
 

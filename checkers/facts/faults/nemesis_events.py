@@ -1,4 +1,4 @@
-"""Reads the faults of a run from the events of the nemesis: what was broken when?
+"""Reads the faults of a run from the nemesis's events in the history: which nodes and links were broken, and when.
 
 A fault has four instants. The injection was requested at `inject_begin` (or took effect then, if the fault had waited
 for a certain moment) and was done at `inject_end`. Healing was requested at `heal_begin` and was done at `heal_end`. So

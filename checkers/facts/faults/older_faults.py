@@ -1,6 +1,6 @@
-"""Translates the faults of recordings whose events have no `effects`. Only here do the checkers know faults by name.
+"""Looks up by its name what a fault did, for histories of earlier releases, which did not record a fault's effects.
 
-The table is closed: a new fault records its effects and gets no row.
+Only here do the checkers know faults by name. The table is closed: a new fault records its effects and gets no row.
 """
 
 import re

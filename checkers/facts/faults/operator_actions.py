@@ -1,4 +1,4 @@
-"""Reads what the lab has done in an operator's place, apart from the steps of the plan."""
+"""Reads from a history what the lab did in an operator's place beyond the test plan, such as restarting a hung node."""
 
 from collections.abc import Iterator, Mapping
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""One fault of a recording, with its times, effects and proofs. `fault_windows` reads it from the events."""
+"""`RecordedFault`: one injected fault with its targets, times and effects, and whether probes confirmed them.
+
+`nemesis_events` reads it from the history.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

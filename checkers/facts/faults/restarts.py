@@ -1,4 +1,4 @@
-"""Reads what the lab has recorded about rolls, nodes that did not come back after a start, and groups that hung."""
+"""Reads from a history the rolling restarts, the nodes that failed to start again, and the replica groups that hung."""
 
 from collections.abc import Mapping
 from enum import StrEnum

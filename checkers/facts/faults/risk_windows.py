@@ -1,4 +1,4 @@
-"""The window before a fault, in which its targets could not replicate or not fsync, as the history records it."""
+"""Reads the period just before a fault in which the lab blocked replication or fsync, to put more messages at risk."""
 
 from collections.abc import Mapping
 from enum import StrEnum

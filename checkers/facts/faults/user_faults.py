@@ -1,4 +1,4 @@
-"""What a user's own fault was seen to do, or why it is not proven."""
+"""Works out what a fault that the user has written in Python really did to its targets, or why that is not proven."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace

@@ -1,1 +1,1 @@
-"""Who led each group, and when."""
+"""Works out from a history which node led each replica group, when, and in which term."""

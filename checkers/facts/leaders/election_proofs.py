@@ -1,4 +1,4 @@
-"""Proves from the status answers that a node could not have been elected under the settings."""
+"""Proves from the nodes' status polls that a new leader should not have been elected under the broker's settings."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Works out who led a group and when from the nodes' status answers alone, also in a system without terms."""
+"""Works out from the nodes' status polls alone who led each replica group and when, even if the broker has no terms."""
 
 from bisect import bisect_right
 from dataclasses import dataclass, replace

@@ -1,4 +1,7 @@
-"""A group that cannot get a leader by itself, since nodes were destroyed. The drain records it instead of waiting."""
+"""`LostLeader`: the history's record that a replica group cannot get a leader by itself, since nodes were destroyed.
+
+At the end of a run the lab records this instead of waiting for the group.
+"""
 
 from enum import StrEnum
 from typing import Final

@@ -1,4 +1,4 @@
-"""Finds the times in which a group had two leaders, or may have had them by its claims."""
+"""Finds the times of split brain: two nodes called themselves leader, or a fault and the broker's design allowed it."""
 
 from collections.abc import Iterator
 from itertools import combinations

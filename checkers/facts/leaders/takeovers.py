@@ -1,5 +1,4 @@
-"""Records for each change of a group's leader what the last status answers said: the ends of the logs, the terms, and
-who was in sync."""
+"""Lists a replica group's failovers, each with the log ends, terms and in-sync replicas last reported before it."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,5 +1,4 @@
-"""Works out who led which term of a group, from all evidence: acknowledgements, status answers, election logs and
-replica logs."""
+"""Works out which node led each term of a replica group, from acknowledgements, status polls and the nodes' logs."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

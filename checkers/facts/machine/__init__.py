@@ -1,4 +1,5 @@
-"""All facts about the machine of a run: its stalls, its lack of CPU time and of memory, and an overload.
+"""Finds out whether the test machine disturbed a run: it froze (a *stall*), lacked CPU or memory, or was overloaded.
 
-`older_pauses` infers the pauses that earlier releases did not record, when the facts of a history are gathered.
+The checks need this so that they do not blame the broker for it. `older_pauses` infers the pauses that earlier releases
+did not record.
 """

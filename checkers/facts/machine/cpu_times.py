@@ -1,4 +1,4 @@
-"""Tells from the samples of processes whether a node got slower for lack of a CPU, or by computing more."""
+"""Tells from samples of CPU use whether a node got slower because it waited for a CPU, or because it computed more."""
 
 from collections.abc import Collection, Sequence
 from itertools import chain, pairwise

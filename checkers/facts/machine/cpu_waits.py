@@ -1,4 +1,4 @@
-"""The lack of CPU time that the kernel has counted, for the whole lab and for each node."""
+"""Computes from the kernel's counters how long the whole lab and each node waited for a CPU during a time span."""
 
 from bisect import bisect_left, bisect_right
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The nodes that the kernel killed for lack of memory."""
+"""Lists the nodes that the kernel's OOM killer ended during a run, unless a fault was limiting their memory."""
 
 from dataclasses import dataclass
 from operator import attrgetter

@@ -1,5 +1,6 @@
-"""Compares the load that the clients managed with the one that the plan asked for. At the limit of the machine,
-measured times say little about the cluster.
+"""Detects that the clients sent less than the planned rate, and why: then measured times say little about the cluster.
+
+It also decides whether an overload or other trouble of the test machine may explain an exceeded limit.
 """
 
 from dataclasses import dataclass

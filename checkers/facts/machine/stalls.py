@@ -1,4 +1,4 @@
-"""The pauses of the lab and the stalls of its disk, and the time that they excuse."""
+"""Reads when the test machine or its disk froze during a run, and computes the time that checks therefore leave out."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence

@@ -1,6 +1,8 @@
-"""How many acknowledged messages waited for a consumer when a fault began.
+"""Counts the acknowledged messages that were waiting for a consumer when each fault began.
 
 Where consuming removes a message, only these are in the queue, so a fault without any cannot show a loss.
+
+An empty queue can still lose its position, so the module also compares the offsets before and after a fault.
 """
 
 from collections.abc import Iterator, Sequence

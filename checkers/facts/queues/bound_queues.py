@@ -1,4 +1,4 @@
-"""Which queues have a message, where an exchange copies it to each queue that is bound to its label.
+"""Works out which queues must have a message when an exchange copies it to all bound queues, as in RabbitMQ.
 
 A send names only one of them. In a load without bound queues, that is the only one.
 """

@@ -1,5 +1,8 @@
-"""Which fault may have caught a message on its way to a consumer? The history cannot show what the network or a client
-library held, but it shows when they can have held a message no longer."""
+"""Finds the faults that may have struck while a message was on its way from the broker to a consumer.
+
+The history cannot show what the network or a client library held, but it shows when they can have held a message no
+longer.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple

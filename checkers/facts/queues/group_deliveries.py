@@ -1,4 +1,4 @@
-"""What the consumers of a group received and handled, in one form for all clients, and which faults hit them."""
+"""Extracts what each consumer group received and handled, in one form for all clients, and which faults hit it."""
 
 from dataclasses import dataclass
 from typing import Final

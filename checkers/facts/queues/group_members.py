@@ -1,4 +1,4 @@
-"""When did the members of a consumer group not ask for messages? A broker owes them nothing meanwhile."""
+"""Finds the times in which consumers were busy or paused and asked for nothing, so that their wait is no outage."""
 
 from dataclasses import dataclass
 from typing import Final, NamedTuple

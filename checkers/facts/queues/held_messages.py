@@ -1,4 +1,4 @@
-"""When delayed or committed messages were due in their topic, and which of them a healthy broker never released."""
+"""Computes when each delayed or transactional message was due, and finds those that a healthy broker never released."""
 
 from dataclasses import dataclass
 from typing import Final

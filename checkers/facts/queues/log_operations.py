@@ -1,6 +1,7 @@
-"""Which recorded operations count as appends to a log, and which as reads that found nothing at an offset.
+"""Maps a run's sends and reads to operations on an append-only log, for checking its linearizability.
 
-The line about linearizability in a verdict and `lab check --model append-log` both follow these rules.
+It says which ones count as appends, and which as reads that found nothing at an offset. The line about linearizability
+in a verdict and `lab check --model append-log` both follow these rules.
 """
 
 from collections.abc import Mapping

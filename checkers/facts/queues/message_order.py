@@ -1,4 +1,4 @@
-"""When did the cluster or a reader go on past a message? A fault that began only after that did not take it."""
+"""Finds when a later message first overtook a missing one, to rule out the faults that began only after that."""
 
 from collections.abc import Iterator
 from typing import Final, NamedTuple

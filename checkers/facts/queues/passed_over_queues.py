@@ -1,4 +1,4 @@
-"""Was a queue that delivered nothing passed over, or did it only wait behind the consumers' backlog?
+"""Decides whether a queue that delivered nothing for a while was stuck, or only waited behind its consumers' backlog.
 
 A client may fetch much of several queues at once and hand them out one after the other, so a long wait alone shows
 nothing. The evidence is what the queue's own consumers did meanwhile.

@@ -4,9 +4,9 @@ All reads of any outcome, and the offsets in the answers to sends, give one sort
 value), which several checks use.
 
 After a change of roles or the loss of a store, another message may rightly take the offset of an unacknowledged one.
-Such a *disowned* row (no promise, and not in the drained log) proves nothing about order and is not *settled*. Where
-all offsets that clients learn are committed, only the loss of disks takes a message back, and none sent after the last
-such loss.
+Such a *disowned* row (not acknowledged, and not in the final read) proves nothing about order and is not *settled*.
+Where all offsets that clients learn are committed, only the loss of disks takes a message back, and none sent after the
+last such loss.
 """
 
 from collections.abc import Sequence

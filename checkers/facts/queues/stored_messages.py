@@ -1,4 +1,4 @@
-"""The messages that one queue has stored, with the times at which clients sent, read and consumed them."""
+"""`StoredMessages`: the messages of one queue as arrays, with the times at which they were sent, read and consumed."""
 
 import heapq
 from collections.abc import Iterator, Sequence

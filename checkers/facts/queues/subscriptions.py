@@ -1,4 +1,4 @@
-"""Which messages each consumer group has subscribed to, and how the load is divided among its topics."""
+"""Works out which messages each consumer group must get and must not get, from its topics and tag filters."""
 
 from collections.abc import Callable, Iterator
 from typing import Final

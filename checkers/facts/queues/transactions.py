@@ -1,4 +1,4 @@
-"""The transactions of several messages in a history, and which of their messages the final read has found."""
+"""Lists a history's multi-message transactions, and which of their messages were in the queues at the end."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,1 +1,1 @@
-"""When the clients were served, and when they were not."""
+"""Reads from a history how clients fared during a run: their waits, hangs and outages, and the monitoring's alerts."""

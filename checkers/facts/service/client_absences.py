@@ -1,8 +1,8 @@
-"""Which operations did a fault of their own client disturb? They say nothing about the brokers, and such a fault
-excuses nothing that other clients saw.
+"""Marks the operations whose own client was killed, paused or cut off, and which so say nothing about the brokers.
 
-A client is absent while it is killed, paused, or cut off as a producer or consumer. Other partitions, `isolate-client`
-among them, ask how the service looks to the clients that they cut off.
+Such a fault excuses nothing that other clients saw. A client is absent while it is killed, paused, or cut off as a
+producer or consumer. Other partitions, `isolate-client` among them, ask how the service looks to the clients that they
+cut off.
 """
 
 import re

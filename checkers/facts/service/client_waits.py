@@ -1,5 +1,7 @@
-"""How much load a fault met. A client makes one operation at a time, so during an outage few sends begin: the clients
-wait in those that are under way."""
+"""Measures how long the producers waited for responses during a fault, as evidence that the fault came under load.
+
+Counting sends is not enough: a client makes one operation at a time, so during an outage few sends begin.
+"""
 
 from collections.abc import Collection
 from functools import cached_property

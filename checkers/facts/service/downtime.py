@@ -1,4 +1,4 @@
-"""Says what was down in an outage: the whole topic, or some of its groups. Verdicts store these values."""
+"""`Downtime`: says for an outage in a verdict whether the whole topic was down or only some of its replica groups."""
 
 from collections.abc import Iterable, Mapping
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""The record of a group that was down while others served, as verdicts store it.
+"""Finds the replica groups that were down while others served, or that refused sends until the end of the run.
 
 Producers that retry at another group notice nothing of such an outage, while ordered sends to that group stop.
 """

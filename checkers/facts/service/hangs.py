@@ -1,14 +1,15 @@
-"""Separates what a history shows before and after the lab has restarted a cluster that did not recover.
+"""Splits the history of a cluster that hung at the restart by which the lab revived it, to judge both parts apart.
 
 The hang is judged by the part before the restart. The part after it may decide the fate of the messages, but a message
 that the restart itself may have removed stays undecided.
 
-The lab records a `hang` if a group is not ready in time, or a queue acknowledges no end marker. That time counts from
-the last healing or the group's last acknowledgement, also under load. The lab stops all nodes with their stop signal,
-kills those that still run after 10 s, starts them, and repeats D4 to D7. It does not do so if a node cannot start, the
-topic is gone, or consumers are still emptying a work queue. Unless the plan sets `drain.recover_within`, it does not
-wait for a cluster that cannot serve again: one whose groups lack too many nodes, or a single node that has denied its
-topic for 15 s.
+The lab records a `hang` if a group is not ready in time, or a queue does not acknowledge the marker message that
+precedes the final read. That time counts from the last healing or the group's last acknowledgement, also under load.
+The lab stops all nodes with their stop signal, kills those that still run after 10 s, starts them, and again waits for
+the groups and reads the queues and replicas (`DrainRule` D4 to D7). It does not do so if a node cannot start, the topic
+is gone, or consumers are still emptying a work queue. Unless the plan sets `drain.recover_within`, it does not wait for
+a cluster that cannot serve again: one whose groups lack too many nodes, or a single node that has denied its topic for
+15 s.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The clients that the lab replaced, since one of their calls did not return on a healthy cluster."""
+"""Reads from a history which clients the lab replaced because a call never returned from a healthy cluster."""
 
 from typing import Final
 

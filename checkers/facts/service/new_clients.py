@@ -1,4 +1,4 @@
-"""What became of the clients that started during the load, without a cached route."""
+"""Reads whether the clients that started in the middle of a run, without a cached route, could send their message."""
 
 import numpy as np
 

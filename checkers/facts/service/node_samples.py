@@ -1,4 +1,4 @@
-"""What each node used of the machine during the load, as the lab sampled it (`node-samples`)."""
+"""Reads the lab's samples of each process's resource use during the load, such as memory, threads and open files."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

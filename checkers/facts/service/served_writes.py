@@ -1,4 +1,4 @@
-"""When a cluster served the writes of a workload without messages.
+"""Marks the writes of a register, lock or similar workload that show that the cluster was serving.
 
 Each client stays with one node, so some clients fail while the cluster as a whole serves. Reads do not count, since an
 isolated node may answer them.

@@ -1,4 +1,4 @@
-"""When a node was surely down, and when two hosts surely could not reach each other.
+"""Computes from the faults of a run when a node was certainly down, and when two hosts were certainly disconnected.
 
 That is what a proven fault kept broken between the end of its injection and the beginning of its healing. A check that
 calls something impossible relies on it. `checkers.facts.serving` says when a group was able to serve.

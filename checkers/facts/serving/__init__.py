@@ -1,4 +1,4 @@
-"""When a replica group is able to serve, according to the claims of its system and the faults of the run.
+"""Works out when a replica group was able to serve, given the faults and the broker's guarantees, to judge its outages.
 
 | module | says |
 |---|---|

@@ -1,4 +1,4 @@
-"""Says for each instant of the load whether a group is able to serve, or what keeps it from that.
+"""Says for each instant of a run whether a replica group is able to serve despite the faults, or what prevents it.
 
 A group is able while its leader, or without one a voter that may be elected, reaches the replicas that it needs, a name
 server and a client. The rule is the same for appointed, chosen and elected leaders.

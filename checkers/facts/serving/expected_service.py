@@ -1,4 +1,4 @@
-"""The times in which a group is expected to serve: it has been able to for a grace period."""
+"""Computes when a replica group is expected to serve: the faults allow it, and its time to recover has passed."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,4 +1,7 @@
-"""How long a group that is able to serve may take to do so, by its own timers and the routing of its clients."""
+"""Computes the grace period after a fault: how long a replica group may take to serve again, by the broker's timers.
+
+It includes the time that clients need to find the new route.
+"""
 
 from bisect import bisect_left
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""Who led a group at which times."""
+"""Tells from the status polls when a replica group certainly had a leader, when it had none, and who led it last."""
 
 from bisect import bisect_right
 from collections import Counter

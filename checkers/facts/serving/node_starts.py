@@ -1,4 +1,4 @@
-"""When nodes exited or were started, and when they were ready again."""
+"""Finds when each node exited or was restarted, and when it was ready to serve again."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

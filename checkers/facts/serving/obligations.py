@@ -1,4 +1,4 @@
-"""The times in which a group certainly owes service, whichever voter leads it. An outage then is a violation.
+"""Computes when a replica group must serve whichever node leads it, so that an outage violates its availability.
 
 That takes a quorum of voters that runs and is pairwise connected, and a client host and a name server that reach every
 node that could lead. An election is owed even without clients and name servers.

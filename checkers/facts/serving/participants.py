@@ -1,4 +1,7 @@
-"""A replica group's members, quorum and promotions over time, its clients, and when their requests ended."""
+"""Lists the nodes and clients that a replica group needs to serve at a given time, and the size of its quorum.
+
+It also reads when members were replaced or promoted, and when the clients' requests ended.
+"""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

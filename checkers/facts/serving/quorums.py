@@ -1,4 +1,4 @@
-"""Tells which voters may lead a group under some faults, and which clients reach them."""
+"""Decides for a set of dead nodes and cut links which replicas could lead, and whether clients could reach them."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
