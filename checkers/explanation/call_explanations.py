@@ -1,4 +1,4 @@
-"""The sentences with which the verdict on a workload without messages begins, and its advice."""
+"""Writes the opening sentences and the advice of a verdict on a register, lock or similar workload."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,5 +1,4 @@
-"""Says what an operator's command has to do with a verdict: the losses that followed it, and the messages that it
-was allowed to remove.
+"""Explains losses that followed an operator's command in the test plan, and messages that it was allowed to delete.
 
 The times fit a command if another node began to lead within 10 s of it, if the lost messages reach up to it, or if they
 are the oldest of their queues.

@@ -1,4 +1,4 @@
-"""Says in sentences why consumers never handled messages and which settings avoid that, and what came twice."""
+"""Explains why consumers never handled some messages, which settings avoid that, and how many were redelivered."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,6 +1,7 @@
-"""Sentences on what a run has covered: idle faults, routes, what its reader skipped, and windows before faults.
+"""Writes the sentences of a verdict that say what the run has exercised, and what it has not.
 
-Says what the faults that no send has met were able to show.
+They tell which faults came while nothing was sent, which topics and consumer groups the load had, why the lab's own
+reader skipped messages that are not lost, and what was sent while the lab blocked replication or fsync before a fault.
 """
 
 from collections import Counter

@@ -1,4 +1,7 @@
-"""Collects the evidence of each finding after a crash: the file operation, the files, and the server's last lines."""
+"""Collects the evidence for a node that failed to restart, or lost a topic or consumer group, after a crash.
+
+That is the interrupted file operation, the files that were left, and the server's last log lines.
+"""
 
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final

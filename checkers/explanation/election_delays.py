@@ -1,5 +1,4 @@
-"""Says what kept sends down after an election: how they failed, and the timers and known defects that the evidence
-shows. This changes no verdict."""
+"""Explains why sends still failed after a new leader was elected: by their errors, a timer or a known defect."""
 
 import re
 from collections import Counter

@@ -1,6 +1,4 @@
-"""Puts the explanation of a verdict together: the result, how messages were lost, and what else is wrong or
-undecided.
-"""
+"""Assembles the text that explains a verdict: the result, how messages were lost, what else is wrong, and advice."""
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

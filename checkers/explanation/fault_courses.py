@@ -1,4 +1,4 @@
-"""Says for each fault what happened to the sends, from the measured outages and the nodes' reports of who led."""
+"""Sums up for the verdict's table of faults how sends fared under each fault, from the outages and leader changes."""
 
 from collections.abc import Sequence
 from itertools import pairwise

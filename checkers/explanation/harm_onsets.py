@@ -1,6 +1,6 @@
-"""Says when each harm of a run began, which fault came last before it, which node led then, and whom it hit.
+"""Says when each failure of a run began, after which fault, under which leader, and which queues and clients it hit.
 
-These are observations for a harm without a known cause, and blame nothing.
+These observations help with a failure whose cause is not known. They blame nothing.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence

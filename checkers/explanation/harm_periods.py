@@ -1,4 +1,4 @@
-"""Follows a finding back from the time at which a check noticed it to the last moment at which all was well."""
+"""Traces an outage or a wrong route back from when a check noticed it to the last moment at which all was well."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

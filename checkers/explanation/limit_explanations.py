@@ -1,4 +1,4 @@
-"""Says what the limits of a topic have removed, and whether a node has evicted data."""
+"""Explains messages that are gone without being lost: a retention limit removed them, or a node evicted data."""
 
 import math
 import re

@@ -1,6 +1,7 @@
-"""Says whether the sends and the reads of a run were linearizable, and what the settings allow.
+"""Says whether a run's sends and reads were linearizable as an append-only log, with an example of each anomaly.
 
-This changes no verdict: the checks report whatever breaks a promise. No system claims fresh reads.
+This changes no verdict: the checks report whatever breaks a guarantee, and no broker guarantees fresh reads. The text
+also says which anomalies the settings allow.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Says what an acknowledgement promised in a run, and what weakened that promise."""
+"""Says what an acknowledgement guaranteed with a run's settings, and what weakened that during the run."""
 
 import shlex
 

@@ -1,4 +1,4 @@
-"""Explains nodes that did not come back or lack their topic, rolls that stopped, and losses by impatient rolls."""
+"""Explains failed restarts: a node stayed down or lost its topic, or a rolling restart stopped or lost messages."""
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""Names the faults of a run that put no message at risk, and says what to change in its plan."""
+"""Names the faults that could not have revealed a loss, as with an empty queue, and says what to change in the test."""
 
 import math
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Changes of a plan that let the next run decide what an unknown one has left open, and the command that makes them."""
+"""Builds the command that repeats an inconclusive run with what it lacked, such as a higher rate or a longer wait."""
 
 import math
 import shlex

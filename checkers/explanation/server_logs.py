@@ -1,4 +1,4 @@
-"""Reads the logs in a run's folder, and makes a server's text fit for a result."""
+"""Reads the servers' logs in a run's folder, picks the time of a failure in them, and cleans lines for quoting."""
 
 import functools
 import re

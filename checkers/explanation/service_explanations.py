@@ -1,4 +1,7 @@
-"""Explains times without service that are no finding, and that the table of faults does not explain either."""
+"""Explains outages that break no guarantee and that the verdict's table of faults does not show.
+
+For example, new clients could not send, or one replica group was down while others served.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final

@@ -1,6 +1,7 @@
-"""What tolerating a harm leaves open: an incomplete final read, and undecided demands.
+"""Finds the checks that stay undecided when the user tolerates a known failure, so that they do not pass with it.
 
-Decides whether a tolerated harm excuses an incomplete final read.
+For example, a known defect that keeps one replica group down excuses that this group was not read at the end of the
+run, but not that another one was not.
 """
 
 from collections.abc import Collection

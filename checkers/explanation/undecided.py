@@ -1,4 +1,4 @@
-"""Explains an unknown verdict: each sentence says what is missing, and what would decide the next run."""
+"""Explains why a verdict is unknown: each sentence says what evidence is missing and what would decide the next run."""
 
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,5 +1,8 @@
-"""Explains the gates that a run did not meet. The advice follows from the cause: more load helps only if the clients
-could send more, and if the brokers acknowledge it."""
+"""Explains that a run had too little activity to be judged, such as too few acknowledged sends, and what to change.
+
+Each such minimum is called a gate. The advice follows from the cause: more load helps only if the clients could send
+more, and if the brokers acknowledge it.
+"""
 
 import math
 from collections import Counter

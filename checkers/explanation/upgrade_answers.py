@@ -1,4 +1,4 @@
-"""Answers separately for each roll that changes the version: the upgrade, and the rollback.
+"""Gives the rolling upgrade and the rollback in one run a verdict each: one for every change of the broker's version.
 
 The answer for the last one is the verdict of the run, unless an earlier one has failed. An earlier one is valid only if
 nothing that went wrong can have begun before the next one did.

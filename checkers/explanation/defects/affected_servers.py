@@ -1,5 +1,6 @@
-"""Decides which findings about nodes and replicas follow from known defects. A defect explains its own incident, and
-not what happens to the same servers later.
+"""Decides which anomalies of nodes and replicas are consequences of a known broker defect that the run has met.
+
+A defect explains its own incident, and not what happens to the same servers later.
 """
 
 from collections.abc import Sequence

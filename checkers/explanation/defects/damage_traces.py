@@ -1,6 +1,7 @@
-"""Collects the evidence of damage that need not lose a message: changed bodies, and replicas that differ.
+"""Collects the evidence of torn writes and flipped bits, to match it against a broker's known defects.
 
-Only damage with a proven cause gets a trace, so no known defect can match any other.
+Such damage need not lose a message: it may change a body, or make replicas differ. Only damage with a proven cause is
+collected, so no known defect can match any other.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

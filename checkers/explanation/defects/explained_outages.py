@@ -1,4 +1,4 @@
-"""Decides for each single outage of a run whether a known defect explains it."""
+"""Decides for each outage of a run whether a known defect of the broker explains it."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile

@@ -1,4 +1,4 @@
-"""Collects the evidence of two replicas whose logs are equal up to an offset, and have different messages there."""
+"""Collects the evidence of two replicas whose logs diverge at an offset, to match it against known broker defects."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

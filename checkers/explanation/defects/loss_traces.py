@@ -1,4 +1,7 @@
-"""Collects the evidence of each loss of a run: which nodes it affected and when, and what their logs hold."""
+"""Collects the evidence of each message loss, hang or failed start, to match it against a broker's known defects.
+
+The evidence says which nodes were affected and when, and what their logs hold.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,6 +1,7 @@
-"""Finds what else is wrong with an invalid run if one of its harms is tolerated, as by `judge.expect`.
+"""Finds what else is wrong with an invalid run if the user expects one of its failures, as with `judge.expect`.
 
-A named harm has the same consequences as a known defect that causes it, so `unexplained_checks` decides for both.
+An expected failure has the same consequences as a known defect that causes it, so `unexplained_checks` decides for
+both.
 """
 
 from collections.abc import Iterator, Sequence

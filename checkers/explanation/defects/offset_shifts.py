@@ -1,4 +1,4 @@
-"""Decides which findings follow from known defects that have moved messages to other offsets of their queues."""
+"""Decides which anomalies are consequences of a known broker defect that has moved messages to other offsets."""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

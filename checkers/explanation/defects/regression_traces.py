@@ -1,4 +1,7 @@
-"""Collects the evidence of nodes that went back on a commit, a term or a vote, and of routes that miss the leader."""
+"""Collects the evidence of nodes that went back on a commit, term or vote, to match it against known broker defects.
+
+It does the same for name servers whose routes miss the leader.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

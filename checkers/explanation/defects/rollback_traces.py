@@ -1,4 +1,7 @@
-"""Collects the evidence of unacknowledged messages that were read and then taken back against the system's claim."""
+"""Collects the evidence of dirty reads, to match it against a broker's known defects.
+
+These are unacknowledged messages that were read and then rolled back, although the broker guarantees committed reads.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final

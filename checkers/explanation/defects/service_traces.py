@@ -1,4 +1,4 @@
-"""Collects the evidence of violations that lose no message: outages, and more redeliveries than their bound allows."""
+"""Collects the evidence of outages and of too many redeliveries, to match it against a broker's known defects."""
 
 from collections.abc import Callable, Iterator, Sequence
 

@@ -1,6 +1,7 @@
-"""Collects the evidence of leaders that break the rules of replication.
+"""Collects the evidence of broken rules of replication, to match it against a broker's known defects.
 
-Collects the evidence of replicas that disagree about where their terms begin, or about who has led them.
+Replicas may disagree about where their terms begin, a term may have several leaders, or a leader may acknowledge sends
+without the guaranteed copies.
 """
 
 from collections.abc import Callable, Iterator, Sequence

@@ -1,6 +1,6 @@
-"""Explains the losses of messages that a server has removed because of their consumers.
+"""Explains messages that a broker removed because of their consumers, although no consumer got them.
 
-Explains the loss of messages that a server discards when their consumers have been away for too long.
+Either all consumers were away for longer than the queue allows, or the response that carried the message never arrived.
 """
 
 import numpy as np

@@ -1,7 +1,7 @@
-"""The result of a run in which another check than acknowledged-survive has found the loss.
+"""Writes a verdict's first sentence for a message loss that the read of all queues at the end could not prove.
 
-That check proves a loss by the final read. If the cluster does not recover, it may prove nothing, although readers
-under load have shown that messages are gone.
+The check acknowledged-survive relies on that read. If the cluster does not recover, it may prove nothing, although
+other checks have seen from the readers under load that messages are gone.
 """
 
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,4 @@
-"""Explains the losses that a store or its disk has caused.
-
-Explains losses by damage to a store: a flipped bit, a gap after a power cut, or changed bodies.
-"""
+"""Explains losses by a disk: a flipped bit, a gap after a power cut, changed bodies, or a full or failing disk."""
 
 from collections.abc import Mapping
 from dataclasses import replace

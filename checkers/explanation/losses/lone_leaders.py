@@ -1,7 +1,4 @@
-"""Explains the losses of messages that only some replicas had.
-
-Explains the loss of messages that a leader acknowledged alone before it lost its disk or its role.
-"""
+"""Explains lost messages that only some replicas had, as when a leader acknowledged alone, or in a split brain."""
 
 from dataclasses import replace
 from itertools import combinations

@@ -1,4 +1,4 @@
-"""Recognises findings of other checks that merely follow from lost messages.
+"""Recognises the anomalies of other checks that merely follow from lost messages, such as a skipped offset.
 
 A loss makes several checks fail. The explanation gives its cause once and counts these checks in a single sentence.
 """

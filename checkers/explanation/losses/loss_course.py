@@ -1,4 +1,4 @@
-"""Tells what happened around a loss that has no known cause. It states observations, and blames none of them."""
+"""Describes the faults and leader changes around a message loss whose cause is not known, without blaming any."""
 
 from dataclasses import dataclass
 from itertools import combinations

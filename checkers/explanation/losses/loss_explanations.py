@@ -1,5 +1,4 @@
-"""Explains how acknowledged messages were lost: a function for each known cause, which first proves it from the
-history.
+"""Explains how acknowledged messages were lost, by trying each known cause until the history proves one.
 
 If no cause is proven, none is given: a wrong one would be worse. If a setting allowed the loss, the explanation also
 says what to set, but only if that setting alone would have kept all lost messages. The sentences use the

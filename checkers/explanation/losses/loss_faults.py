@@ -1,5 +1,7 @@
-"""Decides beside which faults a lost message stands. Every finding, table and page gets them from here, so that all
-of them agree with the sentences that explain the loss."""
+"""Decides which faults are blamed for each lost message, and adds them to the results of the checks.
+
+Every table and page gets them from here, so that all agree with the sentences that explain the loss.
+"""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The sentences of which the explanation of a loss is made, in the system's own words."""
+"""Phrases from which the explanations of message losses are built, such as when a node became the leader."""
 
 from typing import Final
 

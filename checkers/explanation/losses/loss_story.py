@@ -1,4 +1,4 @@
-"""What each known cause of a loss returns."""
+"""`LossExplanation`: how messages were lost, which faults did it, and which settings would have kept them."""
 
 from dataclasses import dataclass, field
 

@@ -1,4 +1,4 @@
-"""The causes of lost messages as data: one for each message, and their totals for the verdict."""
+"""Lists the cause of each lost message as data, and sums up the messages by cause for the verdict."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

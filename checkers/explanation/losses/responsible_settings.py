@@ -1,6 +1,6 @@
-"""Says which settings let a system acknowledge a message before it was safe, and what to set instead.
+"""Says which settings let a broker acknowledge a message before it was replicated or synced, and what to set instead.
 
-It follows from the remedies in the system's claims.
+The advice comes with the guarantees that the broker declares (`Claims`).
 """
 
 import re

@@ -1,4 +1,4 @@
-"""The causes of a loss in which the next leader had come back as a follower, and had not made its log the leader's."""
+"""Explains losses by a new leader that had rejoined as a follower without making its log equal to the old leader's."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Explains the loss of messages that a successor lacked, where the settings allow such a successor."""
+"""Explains messages lost in a failover: the new leader lacked them, since it lagged, was away or had lost its power."""
 
 from dataclasses import replace
 from typing import Final

@@ -1,1 +1,1 @@
-"""The warnings that limit a result, such as a busy machine or a step that the lab took for an operator."""
+"""The warnings printed beside a verdict, which say why it may not hold elsewhere: for example, the machine was busy."""

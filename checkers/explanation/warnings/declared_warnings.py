@@ -1,4 +1,7 @@
-"""The warnings that are known before a run. They also limit a user's test that asks for no verdict."""
+"""Warnings on a result that follow from the test's setup alone, such as that no fault was injected or nobody read.
+
+They are known before the run, so they also apply to a user's test that asks for no verdict.
+"""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The one warning on the trouble of the machine that a run was made on."""
+"""Writes the warning that the test machine stalled or was overloaded, with the measurements that this may distort."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf

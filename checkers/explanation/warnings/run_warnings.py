@@ -1,4 +1,7 @@
-"""Collects the warnings of a run. A new kind of warning is one more function in `_SOURCES`."""
+"""Collects the warnings printed beside a run's verdict, such as that an outage was not judged or no failover tested.
+
+A new kind of warning is one more function in `_SOURCES`.
+"""
 
 import math
 import re

@@ -1,4 +1,4 @@
-"""Selects the weaknesses of the vendor's servers that a run on imitating nodes could have met there."""
+"""For a run on brokerlab's built-in broker, lists the weaknesses that the vendor's real servers could have shown."""
 
 import shlex
 from collections.abc import Sequence
