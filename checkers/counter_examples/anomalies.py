@@ -1,4 +1,4 @@
-"""Names the anomaly of a counter-example as the field does, and describes it in a sentence of at most 30 words."""
+"""Gives a counter-example its usual name, such as "aborted read", and describes it in at most 30 words."""
 
 import re
 from collections.abc import Callable, Iterator, Sequence

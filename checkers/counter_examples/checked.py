@@ -1,4 +1,4 @@
-"""A history together with its model, the options of its check, and the decision: what a page is made from."""
+"""`CheckedHistory`: a history with the model, options and result of its linearizability check, as input to a report."""
 
 from collections.abc import Hashable, Iterable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,4 +1,4 @@
-"""Describes a cycle of transactions: its name, one sentence, and for each edge why it has to point that way."""
+"""Describes a dependency cycle of transactions: its name, one sentence, and why each transaction precedes the next."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

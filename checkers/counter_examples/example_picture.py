@@ -1,4 +1,4 @@
-"""Lays out a counter-example for the template: a row for each operation, and the graph of a cycle."""
+"""Lays out a counter-example for the HTML report: a bar for each operation, and the graph of a dependency cycle."""
 
 from dataclasses import dataclass
 from typing import Final

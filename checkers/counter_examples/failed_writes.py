@@ -1,5 +1,8 @@
-"""Finds the failed write whose value a read has shown. Most checkers drop failed operations, and so take such a value
-for one that nobody wrote. The usual cause is a client that logs a timeout as a failure."""
+"""Detects that a counter-example's read has returned a value which only a failed write had written.
+
+Most checkers drop failed operations, and so take such a value for one that nobody wrote. The usual cause is a client
+that logs a timeout as a failure.
+"""
 
 import math
 from collections.abc import Hashable, Iterator, Sequence

@@ -1,4 +1,4 @@
-"""The description of an anomaly, and the words with which its sentence refers to operations."""
+"""`ExplainedAnomaly`: the name of an anomaly and a sentence about it, with helpers that cite operations."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Short texts for the values and operations of a history, as the page and its sentences show them."""
+"""Formats the values and operations of a history as short labels for reports, such as `r(x) → 1`."""
 
 from collections.abc import Sequence
 from typing import Any, Final

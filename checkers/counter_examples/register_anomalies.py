@@ -1,4 +1,4 @@
-"""Describes the minimal counter-example of a register, a key-value store or a mutex.
+"""Names and describes the anomaly in a minimal counter-example of a register, a key-value store or a mutex.
 
 Every operation that a description names or cites is one of that example. The rest of the history only decides which
 words are true.

@@ -1,4 +1,4 @@
-"""The checker of banks: transfers between accounts that never go below zero, and reads of all balances.
+"""Checks histories of the bank workload: transfers between accounts that never go below zero, and reads of balances.
 
 A read with a wrong total or a negative balance is found in one pass over the history; other histories are searched.
 """

@@ -1,4 +1,4 @@
-"""Loads the compiled core. Without it numpy and Python decide, with the same verdicts but slower."""
+"""Loads the C extension of the linearizability checker. Without it, Python gives the same verdicts more slowly."""
 
 import importlib
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""The checker of counters, whose operations add up.
+"""Checks whether a history of a counter, with additions and reads of the sum, is linearizable.
 
 A read that no possible sum explains is found in one pass over the history; the remaining histories are searched.
 Final reads, which come after all additions, need no search: each must be a possible sum.

@@ -1,4 +1,4 @@
-"""The values around a check: options and budget go in, a decision with its evidence comes out."""
+"""The types of a linearizability check: its options and budget, and its result (`Decision`) with the evidence."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Delivery contracts: each changes a queue's history so that the rules for exactly-once delivery decide it.
+"""Checks at-least-once, at-most-once and per-key queues by rewriting their history into one for exactly-once delivery.
 
 exactly-once    nothing is changed
 at-most-once    a value may vanish: enqueues whose value never came out are left out, and so are the pending dequeues

@@ -1,4 +1,4 @@
-"""Encodes operations as the columns that the engines read, with one encoder for each model.
+"""Encodes a history's operations as arrays of integers for the linearizability algorithms, with one encoder per model.
 
 An operation that does not fit the model is refused with an error that names its line.
 """

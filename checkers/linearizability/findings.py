@@ -1,4 +1,7 @@
-"""Anomalies beside linearizability that a harness names, found in its history file. They make a history invalid too."""
+"""Adds anomalies other than non-linearizability, such as Kafka's `poll-skip`, to the result of checking a history.
+
+Any of them makes the history invalid.
+"""
 
 from collections import Counter
 from collections.abc import Hashable, Sequence

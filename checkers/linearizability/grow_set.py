@@ -1,9 +1,9 @@
-"""Decides `set`, which only grows: reads show all members, so they must form a chain in which every add has its place.
-O(n).
+"""Checks in O(n) whether a history of a grow-only set (the model `set`) is linearizable.
 
-Reads are ordered by size; each must hold all members of the one before. An add's place is between the last read without
-its member and the first read with it, or after all reads. No operation may have returned before the call of one with an
-earlier place. Adding a member again changes nothing, so the earliest call and return of its adds count.
+Reads show all members, so they must form a chain in which every add has its place. They are ordered by size; each must
+hold all members of the one before. An add's place is between the last read without its member and the first read with
+it, or after all reads. No operation may have returned before the call of one with an earlier place. Adding a member
+again changes nothing, so the earliest call and return of its adds count.
 """
 
 from dataclasses import dataclass, field

@@ -1,4 +1,8 @@
-"""What objects held before a history began: stated with `--init`, or inferred from values that nobody had written."""
+"""Handles histories whose objects did not start empty: takes the initial state from `--init`, or infers one.
+
+It is inferred from values that were read and that nobody had written. If it would make an invalid history valid, the
+verdict is unknown.
+"""
 
 import json
 import shlex

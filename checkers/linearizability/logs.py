@@ -1,10 +1,10 @@
-"""Logs whose appends answer an offset: the offsets are the order, so nothing has to be searched.
+"""Checks whether a history of an append-only log is linearizable. The offsets give the order, so it needs no search.
 
 For each offset o, L(o) is the call of its append, or of a read that found the end there; U(o) is the return of its
 append or of a read of it. The log is linearizable iff every offset has one writer, all reads of an offset agree with
 it, and the largest L of offsets up to o never exceeds U(o). An append of unknown outcome whose value was read has its
-offset from the read and an open return; others may fill holes, the k-th earliest the k-th hole. Check log-follows-time,
-strict.
+offset from the read and an open return; others may fill holes, the k-th earliest the k-th hole. This is the strict form
+of the check log-follows-time.
 """
 
 from dataclasses import dataclass, field

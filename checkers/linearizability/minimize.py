@@ -1,7 +1,7 @@
-"""Makes a counter-example small by sound steps only: the remaining operations are illegal by themselves.
+"""Shrinks a non-linearizable history to a small counter-example whose operations are illegal by themselves.
 
-A step is sound if it turns every linearizable history into a linearizable one. If the remaining history is not
-linearizable, neither was the whole, and nothing else has to be trusted. These are the steps:
+It takes only sound steps. A step is sound if it turns every linearizable history into a linearizable one. If the
+remaining history is not linearizable, neither was the whole, and nothing else has to be trusted. These are the steps:
 
 * cut the history at an event; operations open there become pending (histories are closed under prefixes);
 * leave out an operation that changes no state in any case: a read, a failed compare-and-set, an answer "empty";

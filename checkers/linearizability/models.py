@@ -1,4 +1,4 @@
-"""The names of the built-in models, and the protocol of models that users write."""
+"""The names of the built-in models of the linearizability checker, and the protocol and validation of users' own."""
 
 import inspect
 from annotationlib import Format

@@ -1,4 +1,4 @@
-"""The checker of `multi-register`: transactions over several registers, which are searched.
+"""Checks the linearizability of transactions over several registers (the model `multi-register`) by search.
 
 Registers that no transaction connects are independent objects, and are searched apart.
 """

@@ -1,4 +1,4 @@
-"""Operations of a recorded history: as objects for people and reports, as columns of integers for the engines.
+"""The operations of a history: `Operation` objects for people and reports, and integer arrays for the algorithms.
 
 Times are ranks of events or raw clock values; only their order counts. Where a call and a return have the same time,
 the call comes first, so the two operations are concurrent (closed intervals). A pending operation, whose outcome is

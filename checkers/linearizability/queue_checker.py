@@ -1,4 +1,4 @@
-"""Checkers of queues, first in first out or in any order, under one of four delivery contracts."""
+"""Checks histories of FIFO and unordered queues, with exactly-once, at-most-once, at-least-once or per-key delivery."""
 
 from collections.abc import Sequence
 from dataclasses import replace

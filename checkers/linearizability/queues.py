@@ -1,12 +1,12 @@
-"""FIFO queues and bags whose values are unique: the rules as numpy sweeps, and the operations that prove a breach.
+"""Checks without a search whether a history of a FIFO or unordered queue with unique values is linearizable.
 
-A history is bad iff a value is taken twice, or never put in, or taken before it was put in; or, for a FIFO, `a` was
-certainly put in before `b` and `b` certainly taken before `a`; or "it was empty" has no good instant. Dequeues of
-unknown outcome: N(t) counts acknowledged values never seen again that were in before t, M(t) the unknown dequeues
-called before t. Every value `b` that was taken demands N(its enqueue's call) <= M(its dequeue's return), and an
-instant is good for "empty" iff nothing seen later is certainly inside and N <= M there. The demands are nested, so
-counting is exact. Source: Henzinger, Sezgin & Vafeiadis, CONCUR 2013, extended to unknown outcomes; check
-first-in-first-out.
+The rules are numpy sweeps, which also give the operations that prove an anomaly. A history is bad iff a value is taken
+twice, or never put in, or taken before it was put in; or, for a FIFO, `a` was certainly put in before `b` and `b`
+certainly taken before `a`; or "it was empty" has no good instant. Dequeues of unknown outcome: N(t) counts acknowledged
+values never seen again that were in before t, M(t) the unknown dequeues called before t. Every value `b` that was taken
+demands N(its enqueue's call) <= M(its dequeue's return), and an instant is good for "empty" iff nothing seen later is
+certainly inside and N <= M there. The demands are nested, so counting is exact. Source: Henzinger, Sezgin & Vafeiadis,
+CONCUR 2013, extended to unknown outcomes. The check first-in-first-out uses it.
 """
 
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""Checkers of registers, one or one for each key, with compare-and-set or without, and of the mutex."""
+"""Checks the linearizability of histories of a register, a compare-and-set register, a key-value store or a mutex."""
 
 from collections.abc import Sequence
 from dataclasses import replace

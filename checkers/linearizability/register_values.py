@@ -1,4 +1,4 @@
-"""What an operation on a register or a key-value store has found there, and what it has written."""
+"""Tells which value an operation on a register or key-value store read or wrote, and which writes it may have seen."""
 
 from collections.abc import Iterable
 from typing import Any, Final

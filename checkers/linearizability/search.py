@@ -1,4 +1,4 @@
-"""Runs a search for a linearization, in the compiled core or in Python, and makes a decision of the result."""
+"""Searches for a linearization of a history, in C or Python and within a budget, and returns the verdict."""
 
 import math
 import os

@@ -1,4 +1,4 @@
-"""Checkers of the models that are always searched: strings by key, and models that users write."""
+"""Checks linearizability for models that have no fast rule and need a search: `kv-append`, and users' own models."""
 
 from collections.abc import Hashable, Sequence
 from dataclasses import replace

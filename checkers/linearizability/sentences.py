@@ -1,4 +1,4 @@
-"""The parts of sentences about operations: values, operations, and when they were called and returned."""
+"""Formats values, operations and their times for the sentences that describe a linearizability anomaly."""
 
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Decides `set-full`: a set whose reads may miss a member for a while after its add, but not for ever.
+"""Checks a history as Jepsen's `set-full` does: reads may miss a member for a while after its add, but not for ever.
 
 A member is known from the return of its add, or of the first read that showed it. It is lost if the last read without
 it was called after that time and after every read that showed it. The notes tell how long reads went on to miss

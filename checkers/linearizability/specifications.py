@@ -1,4 +1,4 @@
-"""Sequential specifications of the searched models, over rows of columns: what an operation does to a state.
+"""The sequential specifications of registers, queues, logs and sets, which the search for a linearization uses.
 
 A specification takes (state, code, a, b) and returns the next state, or None where the operation is illegal. A state is
 an immutable value.

@@ -1,4 +1,4 @@
-"""Decides registers, one or one for each key, whose writes are unique, by the zones of their values.
+"""Checks without a search whether a history of registers with unique writes is linearizable, by the method of zones.
 
 The zone of a value goes from the first return to the last call of the operations on it. Value i has to come before
 value j if i's first return lies before j's last call. The history is linearizable iff no value is read before its write

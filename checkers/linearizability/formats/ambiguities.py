@@ -1,4 +1,4 @@
-"""The ambiguities of history files: what a file may leave open, and the ways to interpret it.
+"""Types for what a history file can leave open, such as the meaning of a failed compare-and-set, and its readings.
 
 None is resolved silently: wherever the verdict depends on it, the history is decided under each interpretation.
 """

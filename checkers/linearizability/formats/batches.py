@@ -1,4 +1,4 @@
-"""The order within batches of a FIFO queue: several values that one call enqueued or dequeued, one after the other.
+"""Makes the order inside a batch count when a FIFO queue is checked: one call enqueued or dequeued several values.
 
 The two times of a call do not tell that order. So the values of a batch count as concurrent, except where the other end
 of the queue contradicts their order: there two values are made to follow one another, and the history shows the

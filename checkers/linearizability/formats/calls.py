@@ -1,4 +1,4 @@
-"""The common output of all readers: calls, each an operation as its client made it, with the values that the file has.
+"""`Call`: one operation of a history file with its values uninterpreted, which the reader of every format returns.
 
 A reader reports what the file says, event by event or operation by operation. What the values mean for a model is
 decided later and in the same way for all formats: the object of each call, batches, drains, and ambiguities of the

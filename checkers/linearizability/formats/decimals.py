@@ -1,4 +1,4 @@
-"""Reads decimal numbers exactly: as integers or floats where these have the same value, else as texts."""
+"""Parses the decimal numbers of a history file without rounding: as an integer or float if exact, else as text."""
 
 import math
 from decimal import Decimal, InvalidOperation

@@ -1,4 +1,4 @@
-"""Rewrites Jepsen's history as JSON lines, which are read faster, if it has one plain map on each line; see edn.h."""
+"""Rewrites a Jepsen EDN history as JSON lines, which are read faster, if each line has one plain map; see edn.h."""
 
 from collections.abc import Iterator
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Judges the revisions in etcd's answers.
+"""Checks the revision numbers in a history of etcd's robustness tests: they must never go back or contradict a write.
 
 If a delete is answered with revision 4 and a read that begins later with 3, the store has gone back, even if all values
 fit. Each change gets a revision of its own, and a key's `ModRevision` is that of its last put. The rules use only

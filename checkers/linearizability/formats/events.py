@@ -1,4 +1,7 @@
-"""Reads maps of EDN and objects of JSON as calls: each map is an event, or a whole operation."""
+"""Turns the EDN maps or JSON objects of a history file into operations, by pairing invocations with completions.
+
+A map may also be a whole operation.
+"""
 
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,4 +1,7 @@
-"""Reads plain lines of JSON and EDN fast, if only a failed compare-and-set or their order can be ambiguous."""
+"""Reads a large JSON or EDN history quickly, without examining each value, if its lines are simple and regular.
+
+That works if only a failed compare-and-set or the order of the lines can be ambiguous.
+"""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Detects which member of a file's events is the process, the type, the value and so on, from the first events."""
+"""Guesses from a history file's first events which field is the process, the type, the value and so on."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping

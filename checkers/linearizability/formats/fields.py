@@ -1,7 +1,7 @@
-"""The names of an event's members: common names are known, and `--fields` gives others.
+"""Parses the option `--fields` of `lab check`, which tells the names that a history file uses for its fields.
 
-`--fields time=ts,f=op` gives names, the format's own name first; `a.b` is the member `b` of `a`, and nothing after the
-equals sign says that there is no such member. A TOML file can say more:
+Common names are known. `--fields time=ts,f=op` gives others, the format's own name first; `a.b` is the member `b` of
+`a`, and nothing after the equals sign says that there is no such member. A TOML file can say more:
 
     [fields]
     time = "ts"

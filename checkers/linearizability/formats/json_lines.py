@@ -1,4 +1,4 @@
-"""Reads the JSON-lines format: one event an object, one object a line, any `index` counting the lines from 0.
+"""Reads a history in brokerlab's JSON-lines format quickly: one event per line, any `index` counting the lines from 0.
 
 It reads blocks of lines: regular ones become columns at once, others typed structures, never one dict for each event.
 If the decoder refuses a block, its lines are decoded one by one, so that a message can name the line.

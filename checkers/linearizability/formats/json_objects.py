@@ -1,4 +1,4 @@
-"""Reads JSON of any layout as objects: one on each line, in one array, or printed over many lines."""
+"""Yields the JSON objects of a history file in any layout: one per line, in one array, or spread over many lines."""
 
 import json
 from collections.abc import Callable, Iterator

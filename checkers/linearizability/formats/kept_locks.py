@@ -1,8 +1,9 @@
-"""Tells expired locks from forgotten ones, among those that the lab has taken and never released.
+"""Decides whether a lock that was never released, and yet granted again, had expired or was lost by the server.
 
-The workload's own clients hold a lock briefly, so it may have a lease, or end with its connection. A kept lock that is
-granted again needs an exemption: the workload's lease had ended, no fault can have erased it, or a lock that was no
-older has expired without a fault. For the last, the lab takes a *control lock* after the final reads.
+To find lost locks, the lab takes some *kept locks* and never releases them. But the workload's own clients hold a lock
+briefly, so it may have a lease, or end with its connection. A second grant is therefore allowed if the workload's lease
+had ended, no fault can have erased the lock, or a lock that was no older has expired without a fault. For the last, the
+lab takes a *control lock* after the final reads.
 """
 
 from collections.abc import Iterator, Sequence

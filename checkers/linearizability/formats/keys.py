@@ -1,4 +1,4 @@
-"""Finds the object of each call: a member beside the value names it, or the values are `[key, value]`, as in Jepsen."""
+"""Finds the key that each operation of a history file acts on: in a field, or in Jepsen's values `[key, value]`."""
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence

@@ -1,6 +1,7 @@
-"""Reads the calls of a run as operations of a model, by the rules that apply to the calls of any history file.
+"""Converts the recorded calls of a register, lock or similar workload into operations for the linearizability checker.
 
-A rejected `cas` has observed that the register had another value. Any other failed call has observed nothing.
+The rules are those for any history file. A rejected `cas` has observed that the register had another value. Any other
+failed call has observed nothing.
 """
 
 from collections.abc import Collection, Hashable, Sequence

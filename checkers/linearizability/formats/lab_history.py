@@ -1,9 +1,9 @@
-"""Reads the lab's own histories as operations on one log, or one queue, for each message queue.
+"""Converts the sends and reads of a brokerlab run into operations on a log or a FIFO queue, for `lab check --model`.
 
-As append-log, each attempt of a send is an append, and every message in an answer a read of its offset. An empty answer
-(see `checkers.facts.queues.log_operations`) and an offset that a complete drain skipped are reads that found nothing
-there. As fifo-queue, the first delivery of a message dequeues it, since reading a log removes nothing. A send that was
-answered with another status than SEND_OK is pending.
+Each message queue is one object. As append-log, each attempt of a send is an append, and every message in an answer a
+read of its offset. An empty answer (see `checkers.facts.queues.log_operations`) and an offset that a complete final
+read skipped are reads that found nothing there. As fifo-queue, the first delivery of a message dequeues it, since
+reading a log removes nothing. A send that was answered with another status than SEND_OK is pending.
 
 Positions may begin anywhere and have gaps: if messages were seen at 1, 2 and 5, they get the offsets 0, 1 and 2. Both
 `lab check --model append-log` and the page of a run take their operations from `as_logs`.

@@ -1,4 +1,4 @@
-"""Tells by an operation's name whether a history still has a verdict when that operation is left out.
+"""Decides by its name whether an operation that the model does not know can be skipped without changing the verdict.
 
 An operation of unknown meaning may write. Without it a correct history can look invalid, and a wrong one valid.
 """

@@ -1,4 +1,4 @@
-"""Reads regular JSON lines as columns with the compiled scanner, if it was built; lines.c says what is regular."""
+"""Parses the regular lines of a JSON history into arrays with the C scanner, if it was built; see lines.c."""
 
 import importlib
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""A history file as pieces, blocks of lines, or lines; it knows the line for messages about mistakes."""
+"""Opens a history file and reads it in pieces, blocks or lines, keeping the line number for error messages."""
 
 import tempfile
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Converts long recorded histories to the engine's columns, and splits them by key, without an object per operation.
+"""Encodes long histories as the checker's integer arrays and splits them by key, without an object per operation.
 
 This works for regular histories only: integers or strings as values, each in its place. For any other history `encode`
 returns None. Its operations are then made and checked one by one, which also finds the message for a mistake.

@@ -1,4 +1,4 @@
-"""The client events of a history file as columns, and the operations that they form in pairs.
+"""Stores the client events of a history file as compact arrays, and pairs them into operations.
 
 The order of the events is the order of real time. An invocation and the next event of the same process form one
 operation. Events of the nemesis belong to none, and neither do completions without an invocation.

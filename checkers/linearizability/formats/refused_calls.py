@@ -1,4 +1,4 @@
-"""Finds the calls of a file that were refused: changes whose answer is `false`."""
+"""Marks the writes in a history file as failed whose response is `false`, since the server has refused them."""
 
 from collections.abc import Mapping, Sequence
 from functools import cache

@@ -1,4 +1,4 @@
-"""What the calls of a history file mean for a model, and which ambiguities remain."""
+"""Interprets the operations of a history file for a model such as a register or queue, and lists the ambiguities."""
 
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Checks the shapes of the values of each model's operations, and converts them to argument and result.
+"""Validates each operation's value, such as `[from, to]` for `cas`, and splits it into argument and result.
 
 A value of another shape is refused with its line: guessing what a history may have meant would give false verdicts.
 """

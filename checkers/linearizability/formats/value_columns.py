@@ -1,4 +1,4 @@
-"""The values of a recording as columns, as long as they are regular: numbers, strings, or pairs of these.
+"""Stores the values of a large history compactly as arrays, as long as they are numbers, strings, or pairs of these.
 
 A block of values becomes numbers while it is still in the CPU's cache; a million small objects all over the
 memory would cost more than decoding them did. Irregular values are kept as objects.

@@ -1,6 +1,8 @@
-"""Checkers of transactions: they look for anomalies in any order, then for cycles that the isolation level forbids.
+"""Checks whether a `list-append` or `rw-register` history of transactions keeps an isolation level, as Elle does.
 
-A valid verdict always has a proof: all dependencies are known and form no forbidden cycle, or a serial order was found.
+It looks for anomalies that no order explains, then for cycles that the level forbids. Under snapshot isolation it may
+search for an execution. A valid verdict always has a proof: all dependencies are known and form no forbidden cycle, or
+a serial order was found.
 """
 
 from abc import ABC, abstractmethod

@@ -1,4 +1,4 @@
-"""Makes a counter-example of transactions small, by steps that leave every possible history possible.
+"""Shrinks a counter-example of transactions, by steps that cannot turn a legal history into an illegal one.
 
 One step leaves out a value and every read of it, as if it had never been written. The other leaves out a transaction
 from which the others read nothing.

@@ -1,4 +1,4 @@
-"""Divides a transaction into what it read from others and what it wrote."""
+"""`Transaction`: the values that one transaction read from others and those that it wrote, for finding dependencies."""
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
