@@ -1,4 +1,4 @@
-"""Compares the log of a producer with the log of a consumer and finds lost messages; it needs neither a lab nor a run.
+"""`lab audit-log`: finds lost messages by comparing a producer's log with a consumer's log, without any cluster.
 
 `audit` runs the steps. `log_text` unpacks and decodes a file, `log_format` finds its header and its columns, and
 `other_lines` the lines that are no messages. `log_tables` loads both logs into a database, with the help of

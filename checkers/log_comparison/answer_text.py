@@ -1,5 +1,4 @@
-"""Renders the result of an audit as sentences and a table, and suggests a command for each interpretation of the
-logs."""
+"""Renders the result of `lab audit-log` as text, with a command for each other way to read the logs."""
 
 import datetime
 import re

@@ -1,4 +1,4 @@
-"""Compares the log of a producer with the log of a consumer and says which messages were lost: see `audit`."""
+"""The entry point of `lab audit-log`: compares a producer's log with a consumer's, and reports the lost messages."""
 
 import tempfile
 from collections.abc import Iterator, Sequence

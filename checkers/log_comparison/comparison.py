@@ -1,4 +1,4 @@
-"""Decides for each message that was sent whether it was seen, is lost, or is undecided, and why.
+"""Decides for each message in a producer's log whether the consumer's log has it, or it is lost or undecided, and why.
 
 A message that was not seen is lost only if the consumer's log covers it (see `coverage`), or if the user says that this
 log is whole. Otherwise it may have been consumed before the log begins, or after it ends.

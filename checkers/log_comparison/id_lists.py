@@ -1,4 +1,4 @@
-"""Handles lines that have the ids of a whole batch in the place of one id.
+"""Splits the lines of a producer's or consumer's log that have the ids of a whole batch in the place of one id.
 
 A JSON array becomes one message for each element. Any other notation, such as `A1;A2`, may also be one id, so a message
 that is found only in that way is undecided.

@@ -1,4 +1,4 @@
-"""Detects the format of a log: CSV or JSON, where its header is, and which columns it has."""
+"""Detects the format of a producer's or consumer's log: CSV or JSON, where its header is, and which columns it has."""
 
 import contextlib
 import csv

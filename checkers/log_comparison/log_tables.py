@@ -1,4 +1,4 @@
-"""Loads the two logs into tables of one database, which has a memory limit and spills to disk beyond it.
+"""Loads a producer's and a consumer's log into DuckDB tables for comparing them, with a memory limit and spill to disk.
 
 A table has a row for each message in the log, in the order of the lines: the id `k`, the `topic`, the `broker`, the
 partition `part`, the consumer group `grp`, the time `t` in microseconds since 1970, and `ok`, which says whether the

@@ -1,4 +1,4 @@
-"""Gives the text of a log as a file that a database can scan: uncompressed, in UTF-8 and with line feeds.
+"""Prepares a producer's or consumer's log for DuckDB to scan: uncompressed, in UTF-8 and with line feeds.
 
 Most logs are such a file already; of the others a copy is written.
 """

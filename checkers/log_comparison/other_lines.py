@@ -1,5 +1,6 @@
-"""Tells messages from the other lines of a log: the frame of a table, the remarks of tools in a list of bare ids, and
-text among JSON lines.
+"""Filters out the lines of a producer's or consumer's log that are no messages, such as the frame of a table.
+
+Others are the remarks of tools in a list of bare ids, and text among JSON lines.
 
 The database cannot scan such a log as it is, so a copy with only the messages is written.
 """

@@ -1,4 +1,4 @@
-"""Says which columns of the two logs make up a partition: its number, its topic, its broker and its cluster."""
+"""Finds the columns that identify a partition in a producer's or consumer's log: number, topic, broker and cluster."""
 
 from collections.abc import Collection
 from dataclasses import dataclass

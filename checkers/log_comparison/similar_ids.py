@@ -1,6 +1,8 @@
-"""Recognises two spellings of one id, such as 007 and 7: spreadsheets, and programs that read an id as a number, make
-them. Only ids without an exact partner in the other log are tried. The audit reports the pairs as undecided and counts
-two spellings as one id only if the user says so (`--ids alike`).
+"""Matches message ids that a producer's and a consumer's log spell differently, such as 007 and 7.
+
+Spreadsheets, and programs that read an id as a number, make such spellings. Only ids without an exact partner in the
+other log are tried. `lab audit-log` reports the pairs as undecided and counts two spellings as one id only if the user
+says so (`--ids alike`).
 """
 
 from typing import Final

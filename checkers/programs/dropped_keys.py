@@ -1,4 +1,4 @@
-"""Finds the stop of a consumer that has dropped each unhandled key, and tells what had happened before it."""
+"""Finds for each message that a user's consumer never handled the kill or stop that dropped it, and its context."""
 
 import math
 from bisect import bisect_right

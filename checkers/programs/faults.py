@@ -1,4 +1,4 @@
-"""The faults that users' programs have met, with their times."""
+"""`FaultTimes`: when a fault began and was healed, for comparing it with the output of a user's programs."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field

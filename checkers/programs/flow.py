@@ -1,4 +1,4 @@
-"""Judges what became of the keys that programs have acknowledged for one topic."""
+"""Judges one topic of a user's application: was each acknowledged message stored and handled, and only once?"""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

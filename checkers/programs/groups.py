@@ -1,4 +1,4 @@
-"""Decides which of a user's consumers must handle which keys, so that one consumer group cannot cover for another."""
+"""Decides which of a user's consumers must handle which messages, so that no consumer group covers for another."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

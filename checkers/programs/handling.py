@@ -1,4 +1,4 @@
-"""Finds the acknowledged keys that users' consumers have not handled, and says what that means."""
+"""Finds the acknowledged messages that a user's consumers have not handled, and words the report and the advice."""
 
 from collections import Counter
 from collections.abc import Collection, Container, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Judges users' programs by a recording: did they go on after the faults, and what became of their keys?"""
+"""Judges a user's producers and consumers: did they resume after the faults, and what became of their messages?
+
+It also counts the sends that a producer reported as failed during each fault, and compares them with the user's limit.
+"""
 
 import math
 from bisect import bisect_right

@@ -1,4 +1,4 @@
-"""Names the single keys that the judgement of users' programs is about, so that a page can show each of them."""
+"""Lists the ids of the messages that went wrong in a user's application, by kind, so that the report can show each."""
 
 from collections.abc import Iterator, Mapping, Sequence
 

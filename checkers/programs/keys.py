@@ -1,4 +1,4 @@
-"""Counts and names the keys that programs print, alone or in batches."""
+"""Counts and formats the message ids (keys) that a user's programs print, and splits batches such as "a,b"."""
 
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Says what the times of lost keys tell about the producer that has reported them."""
+"""Points out when the times of lost messages suggest that the user's producer, and not the broker, has lost them."""
 
 from collections.abc import Collection, Iterable, Mapping
 from itertools import takewhile

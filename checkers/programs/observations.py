@@ -1,6 +1,7 @@
-"""The events that the lab records about users' programs. Each says what happened, and none what follows from it.
+"""The history events about a user's producers and consumers: their starts, exits, printed message ids and more.
 
-The fields of a class are the value of its event, and ``t_ns`` is the event's time.
+Each says what happened, and none what follows from it. The fields of a class are the value of its event, and ``t_ns``
+is the event's time.
 """
 
 from enum import StrEnum

@@ -1,6 +1,6 @@
-"""Converts the kills of consumers in recordings up to 0.10.0, when these are read.
+"""Decides for histories of brokerlab 0.10.0 and earlier whether a user's consumer held a message when it was killed.
 
-Those releases did not record whether a consumer held a message at its kill, so that is decided here from the evidence.
+Those releases did not record that, so it is inferred from the other events when such a history is read.
 """
 
 from bisect import bisect_left, bisect_right

@@ -1,4 +1,4 @@
-"""Relates unhandled keys to the outages of the programs' database, and to dead-letter queues."""
+"""Explains messages that a user's consumers never handled by an outage of their database, or by a dead-letter queue."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""The keys that a program has printed, with their times."""
+"""Holds the message ids (keys) that a user's program has printed as acknowledged or handled, with their times."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,6 +1,6 @@
-"""Decides which unhandled keys the brokers may still deliver. Such a key is not known to be skipped.
+"""Decides which messages a user's consumers have not handled but may still get, which do not count as skipped.
 
-The lab does not know which consumer group is that of the programs, so a key counts as pending if any group may get it.
+The lab does not know which consumer group is that of the programs, so a message is pending if any group may get it.
 """
 
 from collections.abc import Iterable, Sequence

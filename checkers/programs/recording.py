@@ -1,4 +1,4 @@
-"""Collects what a history says about users' programs, and converts between its events and their typed values."""
+"""Collects a history's events about a user's producers and consumers, and converts them to and from JSON."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence

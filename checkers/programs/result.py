@@ -1,4 +1,7 @@
-"""What the check `programs-go-on` finds out about users' programs. Its record has these values as its details."""
+"""Types for the result of judging a user's producers and consumers: the problems found, and the counts of messages.
+
+The check `programs-go-on` stores them as its details.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

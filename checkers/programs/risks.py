@@ -1,4 +1,7 @@
-"""What each fault has met, by the times at which the programs printed their keys."""
+"""Decides for each fault whether a user's application had messages at risk then, by the times of its output.
+
+A fault without any could not have revealed a loss.
+"""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence

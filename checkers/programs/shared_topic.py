@@ -1,4 +1,4 @@
-"""Finds out whether users' programs have used the topic of the lab's own load. No check can judge that topic then."""
+"""Detects that a user's programs have used the same topic as the lab's own clients. No check can then judge it."""
 
 from collections.abc import Iterable
 from typing import Final

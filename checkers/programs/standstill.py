@@ -1,4 +1,4 @@
-"""Decides whether a user's program has gone on after the faults, by the times of the keys that it printed."""
+"""Decides whether a user's program resumed its work after each fault, by the times at which it printed message ids."""
 
 from bisect import bisect_right
 from collections.abc import Sequence

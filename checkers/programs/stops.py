@@ -1,4 +1,4 @@
-"""Decides whether the stops of a user's consumers have met a message. Only then can they show a loss."""
+"""Decides whether a user's consumer was stopped while it worked on a message. Only then can the stop reveal a loss."""
 
 from collections.abc import Iterable, Iterator, Sequence
 

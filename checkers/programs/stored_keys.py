@@ -1,4 +1,4 @@
-"""Answers which acknowledged keys a read of a topic has found, where, and how often."""
+"""Looks up whether, where and how often a topic holds the messages that a user's producer reported as acknowledged."""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Judges the keys that a topic has, and that the consumers who must handle them have not handled."""
+"""Judges messages that are in the topic but that a user's consumers never handled: skipped, or still pending?"""
 
 from collections.abc import Collection, Sequence
 from dataclasses import replace
