@@ -1,4 +1,4 @@
-r"""Do messages survive a failover? A lab of RocketMQ brokers with injected faults, for programs, scripts and tests.
+r"""The Python interface of brokerlab: start a local cluster of message brokers, inject faults, and check the result.
 
     import brokerlab
 
@@ -8,7 +8,7 @@ r"""Do messages survive a failover? A lab of RocketMQ brokers with injected faul
             app.wait_for("200 orders placed")
         assert cluster.messages("orders").lost(app.acknowledged) == []
 
-    assert brokerlab.assess("conf/")                           # your settings lose nothing in any event
+    assert brokerlab.assess("conf/")                           # your settings lose nothing in any failure
     assert brokerlab.run("demo").valid                         # a plan, carried out and judged
     assert brokerlab.check("queue.jsonl", "fifo-queue").valid  # a history of any system, judged
 

@@ -1,5 +1,8 @@
-"""The entry points of the installed commands. They find brokerlab's own packages even if PYTHONPATH leads to an
-application that has a ``lab`` or ``nodes`` of its own, and name the cause if such a package has overwritten them."""
+"""The entry points of the installed commands, such as `lab`.
+
+They find brokerlab's own packages even if PYTHONPATH leads to an application that has a ``lab`` or ``nodes`` of its
+own, and name the cause if such a package has overwritten them.
+"""
 
 import importlib
 import sys

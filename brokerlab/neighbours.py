@@ -1,5 +1,4 @@
-"""Detects other packages that shadow those of brokerlab. They have common names, and a project may have a folder with
-the same name."""
+"""Detects when a user's package has the same name as one of brokerlab's, such as `lab` or `nodes`, and hides it."""
 
 import importlib.util
 import os

@@ -1,5 +1,6 @@
-"""The pytest plugin: clusters with injected faults, for your own tests. It is installed with the package and needs no
-`conftest.py`.
+"""The pytest plugin: clusters with injected faults, for your own tests.
+
+It is installed with the package and needs no `conftest.py`.
 
     def test_my_orders_survive(brokerlab):
         with brokerlab.cluster(mode="dledger", topics=["orders"]) as cluster:

@@ -1,4 +1,7 @@
-"""The names that a system file needs to describe a user's own message system (docs/your-system.md)."""
+"""The public names for adding your own message broker: import them in the Python file that describes that broker.
+
+Such a "system file" tells the lab how to start the broker and how to talk to it (docs/your-system.md).
+"""
 
 from lab.plan.aging_table import AgingSign
 from lab.plan.settings.declared import ByVersion, Declarations, Deviation, Scope, Setting

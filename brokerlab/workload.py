@@ -1,4 +1,4 @@
-"""The names that a user's own workload needs."""
+"""The public names for writing your own workload: the operations that test clients make, and how they are checked."""
 
 from lab.load.workloads.api import Client, NotApplied, Operation, Outcome, Pause, Process, Rejected, Workload
 from lab.systems.system_files.api import Node
