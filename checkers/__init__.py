@@ -1,10 +1,10 @@
-"""Judges the history of a run: was any promise of the cluster broken? The checks only read the history, and change
-nothing.
+"""Checks the recorded history of a test run: did the cluster break a guarantee, for example by losing a message?
 
     from checkers import check
     check("queue.jsonl", "fifo-queue").verdict      # 'valid', 'invalid' or 'unknown'
 
-The names below are the stable interface (see checkers/api.py); each is imported when it is first used.
+The names below are the stable interface (see checkers/api.py); each is imported when it is first used. The checks only
+read the history, and change nothing.
 
 `history` reads the recording, and `facts` derives what several checks need: `facts/fates.py` detects lost messages.
 `checks` has the checks, and `check_catalogue` finds them. `document` writes results of several runs.

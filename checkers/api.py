@@ -1,4 +1,4 @@
-"""The stable Python interface: is this history linearizable?
+"""The stable Python interface of the linearizability checker: check a history against a model, and shrink or draw it.
 
 A history is a file of any known format, or operations that a program made:
 

@@ -1,4 +1,7 @@
-"""Runs one check and measures its cost. A check that crashes or exceeds a caller's budget is unknown, never valid."""
+"""Runs one check within limits of time and memory, and records what it used.
+
+The result of a check that crashes or exceeds a limit is unknown, never valid.
+"""
 
 import resource
 import sys

@@ -1,4 +1,4 @@
-"""Finds the checks that the modules below `checkers.checks` declare."""
+"""The list of all checks, collected from `checkers.checks`, and a description of each anomaly that they can report."""
 
 import importlib
 import pkgutil

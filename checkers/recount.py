@@ -1,12 +1,13 @@
-"""The rule "acknowledged messages survive" in short, and a second count of each run by it.
+"""Counts a run's lost messages a second time with short, independent code, to catch mistakes of the main loss check.
 
 After the load, the lab heals all faults and reads every queue to its end. An acknowledged message must be in that final
 read, unless a consumer took it from a work queue, or a retention limit or an operator's command removed it. Any other
 one must be reported: as lost, or as undecided if the read proves nothing.
 
-`checkers.facts.fates` gives each message one fate. This module shares no code with it, apart from the history's reader.
-It works out which fates the history allows for each message, usually just one. For a removal it checks only necessary
-conditions, and leaves it to the facts whether a fault may have lost the message first.
+`checkers.facts.fates` gives each message one fate, such as read back, removed or lost. This module shares no code with
+it, apart from the history's reader. It works out which fates the history allows for each message, usually just one. For
+a removal it checks only necessary conditions, and leaves it to `checkers.facts` whether a fault may have lost the
+message first.
 
 Messages and queues are the numbers that the history gives them. Times are in nanoseconds.
 """

@@ -1,4 +1,4 @@
-"""Writes every output file, and reads files in a folder that another user may have prepared, such as a colleague's run.
+"""Writes output files atomically, and reads files safely from a folder that another user may have prepared.
 
 Only regular files inside the folder are read. A link out of it could disclose a file that the other user may not read,
 and reading a named pipe could block forever. Writing replaces a file instead of opening it, so that nothing is written

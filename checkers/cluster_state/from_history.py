@@ -1,4 +1,4 @@
-"""Computes the state of a cluster over a whole run from its history, for every system and every release."""
+"""Computes from a history how the nodes and network links changed state, for the report's picture of the cluster."""
 
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping, Sequence

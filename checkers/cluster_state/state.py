@@ -1,4 +1,4 @@
-"""The state of a cluster at one instant, and what follows from it: rival leaders, and nodes that are cut off."""
+"""Types for a cluster at one instant: which nodes are up, which call themselves leader, and which links are cut."""
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""The limits that a plan may set. A new one needs its field here, and a comparison in the check that it names."""
+"""The limits that a user can set on a run's measurements, such as its downtime. Exceeding one makes the run invalid.
+
+A new limit needs its field here, and a comparison in the check that it names.
+"""
 
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass

@@ -1,8 +1,8 @@
-"""What a system claims with the settings of one run: what an acknowledgement promises, and what the system reports.
+"""`Claims`: the guarantees that a broker gives with the settings of one run, such as what an acknowledgement means.
 
-Every system writes one `Claims` into the history. The checks, the explanations and the faults of a search read it, and
-never ask which product or which mode was tested. A claim explains a loss, and never excuses it; only a message that a
-`Limit` has removed is not lost.
+Every broker's driver writes one `Claims` into the history; it also says what the broker reports about itself. The
+checks, the explanations and the faults of a search read it, and never ask which broker or which mode was tested. A
+claim explains a loss, and never excuses it; only a message that a `Limit` has removed is not lost.
 """
 
 from typing import Any, Final, Literal

@@ -1,4 +1,4 @@
-"""Where the clients of a run depart from the defaults of their library."""
+"""The options in which a run's clients differ from the defaults of their client library, as a verdict lists them."""
 
 from collections.abc import Iterable, Mapping
 

@@ -1,4 +1,8 @@
-"""The drain's rules. Histories store their codes, and docs/reference/verdicts.md publishes their docstrings."""
+"""The conditions under which the final read of a run proves that a missing message is lost, with their codes D1 to D10.
+
+The *drain* is the last phase of a run: the lab heals all faults, waits for the cluster, and reads every queue to its
+end. Histories store the codes, and docs/reference/verdicts.md publishes the docstrings.
+"""
 
 from typing import Final
 

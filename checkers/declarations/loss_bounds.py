@@ -1,6 +1,7 @@
-"""The part of a system's claims that no short run depends on: bounds of losses, quorums, and limits that delete.
+"""Types for the risks that a broker's settings imply: seconds of sends at risk, quorums, and limits that drop messages.
 
-Forecasts and the findings of `lab audit` follow from it. Each `setting` is a key under which --set takes it.
+No short run depends on them. `lab audit` derives its warnings from them, and its forecasts of what each failure would
+cost. Each `setting` is a key under which --set takes it.
 """
 
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""What to change against a loss. Claims, explanations, known losses and the advice of an assessment share it."""
+"""`Remedy`: a change of settings or topology that would prevent a message loss, and the sentences that recommend it.
+
+The brokers' guarantees, the explanations of a verdict, the known defects and the advice of `lab assess` all use it.
+"""
 
 from collections.abc import ItemsView, Iterable, Iterator, KeysView, Mapping, ValuesView
 from enum import StrEnum, auto

@@ -1,4 +1,7 @@
-"""Where a vendor's servers are weaker than the nodes that imitate them in a run. No verdict depends on this."""
+"""Types that say where a vendor's real servers are weaker than brokerlab's built-in imitation of them.
+
+A run on the built-in broker warns of these differences, such as known defects. No verdict depends on them.
+"""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The words of the system under test, from which checks, explanations and reports build their sentences."""
+"""`Words`: what the broker under test calls its parts, such as "master" or "leader", so that reports use its terms."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""The topics of a load, the labels of their messages, and which consumer group subscribes to which of them."""
+"""Types for the topics that a run sends to, the tags of its messages, and what each consumer group subscribes to."""
 
 import zlib
 from typing import Final

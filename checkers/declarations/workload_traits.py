@@ -1,4 +1,7 @@
-"""What the checks must know about a workload. A history's meta event carries it, so no check compares a name."""
+"""`Traits`: the properties of a workload that change how it is checked, such as the model that its operations follow.
+
+The first event of a history carries them, so no check has to compare the name of a workload.
+"""
 
 from typing import Any
 

@@ -1,7 +1,8 @@
-"""The parts of a document. `Text` is what stands within a line, and `Block` what stands below another.
+"""The parts of a command's output, such as paragraphs, lists and tables, for a terminal, Markdown and HTML alike.
 
-Writers leave out a block without content, such as a list without items or a section with only such lists. A field
-named `kind` is a class for the style sheet of one page, and means nothing in a terminal or in Markdown.
+`Text` is what stands within a line, and `Block` what stands below another. Writers leave out a block without content,
+such as a list without items or a section with only such lists. A field named `kind` is a class for the style sheet of
+one page, and means nothing in a terminal or in Markdown.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,4 +1,4 @@
-"""Writes rows as CSV or as JSON lines, one row at a time."""
+"""Writes the rows of `lab export` as CSV or as JSON lines, one row at a time."""
 
 import csv
 from collections.abc import Iterable, Sequence

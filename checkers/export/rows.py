@@ -1,4 +1,7 @@
-"""The rows of a run. Their fields are promised, and listed in docs/reference/export.md."""
+"""Turns a run into one row for each message or operation, for `lab export` and for users' own checks.
+
+The fields of the rows are a stable interface, and listed in docs/reference/export.md.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, overload

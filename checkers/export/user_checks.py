@@ -1,4 +1,7 @@
-"""Runs users' own checks on the rows of a run. The caller loads their files, since a history has only the names."""
+"""Runs the checks that a user has written in Python (`--checker`) on a run's messages or operations.
+
+The caller loads their files, since a history has only the names.
+"""
 
 import copy
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Builds the columns of a `History` from a stream of events.
+"""Loads a history: turns its stream of events into the numpy columns of a `History`, which the checks read.
 
 It pairs each invocation with its completion, and records where the history breaks a rule that every history must keep.
 """

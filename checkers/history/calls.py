@@ -1,7 +1,8 @@
-"""The events of a workload without messages: calls, whose value is `[name, argument or result]`.
+"""Helpers for the history events of a register, lock or similar workload, whose value is `[name, argument or result]`.
 
-A *write* is a call that the workload does not declare as a read. Each write of the load has a row in `Sends`,
-without a queue, so that gates, downtime and latency are measured in the same way for all workloads.
+Such an operation is a *call*. A *write* is a call that the workload does not declare as a read. Each write of the load
+has a row in `Sends`, without a queue, so that activity, downtime and latency are measured in the same way for all
+workloads.
 """
 
 import re

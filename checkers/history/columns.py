@@ -1,4 +1,4 @@
-"""The columns of a history in memory: an array for each field, with a row for each event, send, read or entry.
+"""`History`: a run's history in memory, as numpy arrays with a row for each event, send, read or message read.
 
 This way a million operations take some hundred megabytes, and the checks process them with numpy instead of looping
 over objects. Each string (a value, queue, node, …) is stored once; the columns hold its number, and -1 for none.

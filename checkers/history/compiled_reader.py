@@ -1,4 +1,4 @@
-"""Loads the compiled reader (checkers/core), which turns simple lines of histories and dumps directly into numbers.
+"""Loads the C extension (checkers/core) that parses the simple lines of a history or a replica's log dump quickly.
 
 checkers/core/events.c says which lines are simple. The reader stops at every other line, and the typed decoder of
 msgspec reads that one. Without the compiled reader the decoder reads all lines: slower, and with the same result.

@@ -1,6 +1,6 @@
-"""A final read that is too long for one line of a history, and is recorded in parts.
+"""Reassembles the final read of a queue when it is too long for one line of the history and was recorded in parts.
 
-The parts are events of the lab between the invocation and the completion of the `drain`:
+The parts are events of the lab between the invocation and the completion of that read, the operation `drain`:
 
     {"f": "drain-part", "value": {"process": 22, "queue": "t/a/0", "after": 50000, "entries": [[50000, "v"], …]}}
 

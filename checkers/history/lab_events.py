@@ -1,6 +1,7 @@
-"""The events that the lab writes about its machine and about the length of its load.
+"""Types for the history events in which the lab reports on itself, as opposed to operations of clients and faults.
 
-The lab's events about the machine that it runs on. Times are those of the history, in nanoseconds.
+They record stalls, CPU readings and OOM kills of the test machine, waits that prolong a run, an early end for lack of
+disk or memory, and planned stops and starts of consumers. Times are those of the history, in nanoseconds.
 """
 
 from enum import StrEnum

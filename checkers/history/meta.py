@@ -1,4 +1,4 @@
-"""The first event of a history, which describes the run: its cluster, its load, and what the checks have to demand."""
+"""Parses a history's first event (`meta`), which describes the run: its cluster, its load, and the checks' limits."""
 
 from typing import Any, Final
 

@@ -1,6 +1,7 @@
-"""Converts the meta event of an earlier release to today's form. Only this module knows how those described a run:
-RocketMQ by its mode and its settings, any other system by the key `declared`, or `described` before that, and the
-workload by its name alone.
+"""Upgrades a history's first event, which describes the run, from the form of an earlier brokerlab release to today's.
+
+Only this module knows how those releases described a run: RocketMQ by its mode and its settings, any other broker by
+the key `declared`, or `described` before that, and the workload by its name alone.
 
 The rules are those of the releases that wrote such recordings, so they never change.
 """

@@ -1,4 +1,4 @@
-"""Client operations that are too rare for columns of their own: their two events, combined into one `Operation`."""
+"""Pairs the invocation and the completion of client operations that are too rare to get numpy columns of their own."""
 
 from collections.abc import Iterator
 from typing import Any

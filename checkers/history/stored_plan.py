@@ -1,4 +1,4 @@
-"""Reads the plan that lies beside a history: its text, its passwords, and the checks that it adds or removes."""
+"""Reads the test plan in a run's folder: its text, the passwords to hide, and the checks that it adds or removes."""
 
 import tomllib
 from pathlib import Path

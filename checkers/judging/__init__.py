@@ -1,1 +1,1 @@
-"""Runs the checks that a run needs, applies the exemptions that concern all of them, and makes the verdict."""
+"""Turns a run's history into a verdict: chooses the checks, runs them, and combines their results."""

@@ -1,7 +1,8 @@
-"""Chooses the checks that a run needs, and runs them. `run_verdict` makes the verdict of their results.
+"""`judge`: loads the history of a run, chooses the checks that it needs, runs them, and returns the verdict.
 
-Judging a stored history again gives the same verdict, since no check uses a clock or random numbers. Only the cost
-depends on the machine, and whether a search exceeds its budget, which makes its check unknown.
+`run_verdict` combines their results. Judging a stored history again gives the same verdict, since no check uses a clock
+or random numbers. Only the cost depends on the machine, and whether a search exceeds its budget, which makes its check
+unknown.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

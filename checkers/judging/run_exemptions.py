@@ -1,9 +1,9 @@
-"""Repeats the checks with and without an operator's commands, and with and without a stalled machine.
-
-Applies the rule of `checkers.results.exemptions` to operators' commands, for all checks at once.
+"""Reruns a passing check without its allowance for operators' commands or a frozen machine, so these hide no failure.
 
 The lab does not know what a command does, so checks take it for a fault of all nodes, and demand less. A check that
 passes is therefore repeated without the commands. If it then finds something, their recorded effects must explain that.
+The times in which the machine stalled are treated alike. Both apply the rule of `checkers.results.exemptions`, for all
+checks at once.
 """
 
 from collections.abc import Callable, Sequence

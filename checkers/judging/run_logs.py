@@ -1,4 +1,8 @@
-"""`checkers.check` and `write_report`, whose answer for `append-log` agrees with a run's line `linearizable`."""
+"""The public `checkers.check` and `write_report`: check a history's linearizability, and write its HTML report.
+
+They add one thing to `checkers.api`: for the history of a lab run, the result under the model `append-log` agrees with
+the line `linearizable` in that run's verdict.
+"""
 
 import os
 from dataclasses import replace

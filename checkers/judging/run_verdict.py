@@ -1,4 +1,4 @@
-"""Makes the verdict of a run from the records of its checks: the result, its reasons and the table of faults."""
+"""Combines the results of a run's checks into its verdict: the outcome, its reasons, and the table of faults."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace

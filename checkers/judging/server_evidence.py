@@ -1,4 +1,4 @@
-"""Adds to a verdict what the servers logged about its harms, when these began, and the known defects that match."""
+"""Adds to a failed run's verdict the unusual server log lines, when each failure began, and matching known defects."""
 
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,5 +1,5 @@
-"""What the nodes of a run have logged, whatever their system.
+"""Reads the servers' own log files of a run, for any broker, to quote the lines that may explain a failure.
 
-`kinds` tells lines apart, `reading` gives them the times of the history, `traces` describes a loss together with these
-lines, and `unusual` chooses those that a verdict quotes, because sound runs lack them.
+`kinds` groups similar lines, `reading` gives them the times of the history, `traces` describes a loss together with
+these lines, and `unusual` chooses those that a verdict quotes, because healthy runs lack them.
 """

@@ -1,4 +1,4 @@
-"""Rewrites a log line in JSON as a line of text, so that its message is not cut off when it is quoted. Pure."""
+"""Rewrites a server's JSON log line as a line of text, so that its message is not cut off when a verdict quotes it."""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Tells the kinds of lines in a server's log apart, and warnings from other lines, without knowing the server. Pure."""
+"""Groups a server's log lines by masking their variable parts, and recognizes warnings and errors, for any server."""
 
 import re
 from typing import Final

@@ -1,4 +1,4 @@
-"""Converts the times of day in servers' logs to those of the history, despite unknown zones and wrong clocks. Pure."""
+"""Converts the times of day in servers' logs to those of the history, despite unknown time zones and wrong clocks."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

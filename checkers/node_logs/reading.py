@@ -1,7 +1,7 @@
 """Finds and reads the logs in the folder of a node, and converts their times to those of the history.
 
-Our own nodes log the same monotonic clock as the history. Other servers log the time of day, in a zone that they do not
-name, and some only in whole seconds.
+The nodes of the built-in broker log the same monotonic clock as the history. Other servers log the time of day, in a
+zone that they do not name, and some only in whole seconds.
 """
 
 import os

@@ -1,4 +1,7 @@
-"""The evidence of one loss as plain values, from which a system recognizes its known defects."""
+"""`LossTrace`: the evidence of one loss or other failure, which a broker's driver matches against its known defects.
+
+It consists of plain values, such as the faults, the stored copies of the messages, and the servers' log lines.
+"""
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence

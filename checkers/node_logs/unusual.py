@@ -1,8 +1,8 @@
-"""Chooses and ranks the log lines that a verdict quotes for its harms. Pure.
+"""Chooses and ranks the server log lines that may explain a run's failure, for the verdict to quote.
 
-What a healthy cluster logs is left out: the `Routine` of recorded runs, and the beginning of this run. Each other kind
-of line gets a weight, mostly from its distance to the onset and from its level. A wrong hint costs more than none, so a
-line below `LEAST_WEIGHT` is only listed as minor.
+What a healthy cluster logs is left out: the lines of recorded healthy runs (`Routine`), and those from the beginning of
+this run. Each other kind of line gets a weight, mostly from its distance to the failure's beginning and from its level.
+A wrong hint costs more than none, so a line below `LEAST_WEIGHT` is only listed as minor.
 """
 
 import functools

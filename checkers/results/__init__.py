@@ -1,1 +1,1 @@
-"""The values that checks and verdicts consist of, and the forms in which they are stored."""
+"""Types for the results of single checks and for the verdict of a run, and their forms in verdict.json."""

@@ -1,4 +1,4 @@
-"""The result of judging the operations of a workload without messages, as verdicts store it."""
+"""`CallResult`: how the operations of a register, lock or similar workload ended, with a counter-example if any."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

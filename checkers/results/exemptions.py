@@ -1,7 +1,8 @@
-"""The one rule for everything that can turn a violation into a pass.
+"""`Exemption`: a reason not to count an anomaly as a violation, and the one rule for when such a reason holds.
 
-For example, a trim with `may_remove` explains why 123 messages are gone. It holds if the topic lacked them right after
-the trim. If they were still there and a kill followed, the kill is a *confounder*, and the run is unknown.
+For example, an operator's command that may trim a topic (`may_remove`) explains why 123 messages are gone. It holds if
+the topic lacked them right after the trim. If they were still there and a kill followed, the kill is a *confounder*,
+and the run is unknown.
 
 An exemption names the messages or the time that it covers, and the events that are its evidence. It holds only with
 evidence and without a confounder. A check whose result needs an exemption that does not hold is unknown.

@@ -1,4 +1,4 @@
-"""What happened to the sends under one fault, as a typed value."""
+"""`FaultCourse`: how sends fared under one fault, such as how long they stayed down after an election, and why."""
 
 from enum import StrEnum
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""A row of a verdict's table of faults, and its form in verdict.json."""
+"""`FaultRow`: one fault in a verdict, with its times, its proof and what it cost, and its form in verdict.json."""
 
 from collections.abc import Iterable, Mapping
 from enum import Enum

@@ -1,6 +1,6 @@
-"""The names of the figures that checks write into a verdict, and that others read.
+"""String constants for the names in a verdict that one module writes and others read, such as those of latencies.
 
-The names under which a result reports lost messages, and those of causes that blame no fault.
+Others name the anomalies that mean lost messages, and the causes of a loss that blame no fault.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Whether the queues of a run were linearizable logs, as verdicts store it, and as one line of text."""
+"""The part of a verdict that says whether the run's queues were linearizable logs, as data and as one line of text."""
 
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,4 +1,4 @@
-"""Derives today's values from a verdict.json that an earlier release has stored.
+"""Fills in the fields that a verdict.json of an earlier brokerlab release lacks, so that old runs still open.
 
 Some of them were stored only as sentences. This module matches the wording of those releases, which never changes.
 """

@@ -1,4 +1,4 @@
-"""What limits a result, such as the system that was tested or a setting without effect.
+"""Types for the warnings printed beside a verdict, such as that a setting had no effect, and their merging across runs.
 
 A result has one list of warnings (`checkers.explanation.warnings.run_warnings`). Whatever sums up runs prints them
 through `shared_warnings`, and so knows no kind of them.

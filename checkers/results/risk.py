@@ -1,8 +1,9 @@
-"""The rule for faults that put no message at risk, which `lab run`, `lab try` and `lab assess` share.
+"""The rule that a fault which put no message at risk proves nothing, shared by `lab run`, `lab try` and `lab assess`.
 
-Such a fault is named, and does not count as survived. If all faults of brokers are of that kind, the result is unknown.
-So it is if the settings allow a power cut to lose data, and none met any, since no other fault tests that.
-Each command finds out from its own record what a fault has met.
+An example is the kill of a broker whose queue was empty. Such a fault is named, and does not count as survived. If all
+faults of brokers are of that kind, the result is unknown. So it is if the settings allow a power cut to lose data, and
+none met any, since no other fault tests that. Each command finds out from its own record which messages a fault has put
+at risk.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,5 +1,4 @@
-"""The result of judging a history in the form that all commands share: a summary for programs, an exit code for
-shells."""
+"""`Summary`: the verdict of a run as `--json` prints it for programs, and the exit codes that commands give shells."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field

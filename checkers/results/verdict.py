@@ -1,4 +1,4 @@
-"""The result of a check (`Record`), and the verdict over a run that is composed of all results.
+"""The result of one check (`Record`) with its anomalies, and the `Verdict` of a run, which combines all results.
 
 The order is `valid < unknown < invalid`, and the worst result decides. A false "valid" would be the worst mistake, so
 everything that could not be decided or proven, and every check that crashed, is unknown.

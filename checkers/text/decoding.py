@@ -1,4 +1,4 @@
-"""Turns the bytes of users' files into text: UTF-8, unless a byte-order mark says UTF-16."""
+"""Decodes the bytes of users' files as text: UTF-8, unless a byte-order mark says UTF-16."""
 
 from collections.abc import Iterable, Iterator
 from typing import Final

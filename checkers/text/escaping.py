@@ -1,5 +1,4 @@
-"""Makes texts that come from users, nodes and plans safe to display: invisible characters are escaped, long texts
-clipped."""
+"""Makes untrusted text safe for a terminal, Markdown or a spreadsheet: escapes special characters, clips long text."""
 
 import re
 from typing import Any, Final
