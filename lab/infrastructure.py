@@ -1,4 +1,4 @@
-"""What a run stands on, as one interface: hosts, processes, network, disks, samples and time.
+"""The interface between a test run and the machine under it: hosts, processes, network, disks, metrics and time.
 
 A `TestCluster` is given an `Infrastructure` and uses nothing else of the machine. The classes of `lab.hosts` are the
 implementation with Linux namespaces (`lab.stages.tested_cluster.local_infrastructure`). `lab.simulation` is another

@@ -1,4 +1,4 @@
-"""One run, from its checked plan to its verdict. `lab run`, batches and the Python interface all begin here."""
+"""Runs one test plan, from the cluster's start to the verdict. `lab run`, batches and the Python API all begin here."""
 
 import contextlib
 from dataclasses import dataclass, field

@@ -1,4 +1,4 @@
-"""The command `assess`: what a cluster survives, and what to change."""
+"""`lab assess`: tests a user's cluster settings against common failures on real servers, and says what to change."""
 
 import sys
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""`lab audit`: what can lose the messages of a cluster, from its files alone, and whether a change promises less."""
+"""`lab audit`: finds risks of message loss in a cluster's configuration files, also those that a change brings."""
 
 import json
 from collections.abc import Mapping, Sequence

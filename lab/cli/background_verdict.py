@@ -1,4 +1,4 @@
-"""Carries out `lab down` for a cluster with load: drain, stop, and verdict."""
+"""Carries out `lab down` after `lab up --load`: reads all messages back, stops the cluster, and prints the verdict."""
 
 import contextlib
 from functools import partial

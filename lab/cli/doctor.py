@@ -1,4 +1,4 @@
-"""The features of the lab for `lab doctor`, each with the abilities that the machine needs for it."""
+"""Lists the lab's features for `lab doctor`, each with the kernel features, tools and privileges that it needs."""
 
 from dataclasses import dataclass
 

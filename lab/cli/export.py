@@ -1,4 +1,4 @@
-"""The command `lab export`."""
+"""The command `lab export`, which writes a row for each message of a run, with what became of it, as CSV or JSON."""
 
 import codecs
 import errno

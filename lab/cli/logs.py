@@ -1,4 +1,4 @@
-"""The command `lab logs`."""
+"""The command `lab logs`, which prints the logs of a node of a running cluster or a finished run."""
 
 import contextlib
 from pathlib import Path

@@ -1,4 +1,6 @@
-"""Prints which of the abilities in the arguments this machine lacks for a lab, or an empty line.
+"""A helper program that prints which of the named capabilities, such as a kernel feature, this machine lacks.
+
+It prints an empty line if none is missing.
 
 The pytest plugin runs this module as a program, since the test may have to enter a user namespace. On a machine that
 cannot run a lab at all, the program ends with the exit code of a failed set-up.

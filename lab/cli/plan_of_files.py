@@ -1,7 +1,7 @@
-"""The plan that `lab new --from FOLDER` writes: a user's cluster as an assessment builds it, with an example fault.
-`lab run partitions FOLDER` cuts the same cluster.
+"""Builds a test plan from a user's broker configuration files, for `lab new --from` and `lab run partitions FOLDER`.
 
-Nothing here needs the server or starts a container.
+The cluster is the one that `lab assess` would build, and `lab new` adds an example fault. Nothing here needs the server
+or starts a container.
 """
 
 from collections.abc import Mapping

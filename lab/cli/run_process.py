@@ -1,4 +1,4 @@
-"""The program that `lab.batch.process` starts for one run."""
+"""The entry point of the child process in which a batch, such as a search or a comparison, carries out one run."""
 
 import atexit
 import contextlib

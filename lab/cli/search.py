@@ -1,4 +1,4 @@
-"""The command `lab search`: many runs with faults that are drawn from their seeds, on real servers or simulated."""
+"""The command `lab search`: looks for lost messages in many runs with random faults, on real servers or simulated."""
 
 import sys
 from pathlib import Path

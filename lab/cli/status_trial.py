@@ -1,7 +1,8 @@
-"""Tries the producer alone for the mistake of ignoring the send status, after a valid trial that could not expose it.
+"""After a passed `lab try`, runs a second test of whether the producer ignores a status such as FLUSH_SLAVE_TIMEOUT.
 
-That takes a leader which answers without its followers and then fails over. The default cluster has none, and the
-failed sends and duplicates of that fault would break --once and --max-failed. So it gets a cluster of its own.
+It runs if the first test could not expose that mistake, which takes a leader that answers without its followers and
+then fails over. The default cluster has none, and the failed sends and duplicates of that fault would break --once and
+--max-failed. So the producer alone gets a cluster of its own.
 """
 
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Reads the messages of a stored run without judging it, for `lab export` and `lab show ID`."""
+"""Loads what became of each message of a stored run, without running the checks, for `lab export` and `lab show ID`."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The command `try-system`, which tries a system file against its contract."""
+"""The command `lab try-system`, which tests a user's own broker driver (a Python "system file") method by method."""
 
 from pathlib import Path
 from typing import Any

@@ -1,4 +1,4 @@
-"""`lab try-system`: tries each method of a system file on a running cluster, without load, and names the wrong one."""
+"""Carries out `lab try-system`: calls each method of a user's broker driver on an idle cluster; names the wrong one."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""Writes the commands with which `lab try` tries what one of its runs has not."""
+"""Builds the follow-up command lines that `lab try` suggests for the failures that its run did not cover."""
 
 import shlex
 import time

@@ -1,4 +1,7 @@
-"""The plan of `lab try`: a cluster from a plan, a user's files or options, with default faults if it has none."""
+"""Builds the test plan of `lab try` from a plan file, broker configuration files or options, and adds default faults.
+
+A plan that has faults keeps its own.
+"""
 
 from collections import Counter
 from collections.abc import Mapping

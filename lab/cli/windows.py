@@ -1,4 +1,4 @@
-"""The answer of all commands on Windows, where most of the lab's modules cannot even be imported."""
+"""On Windows, where most modules cannot even be imported, makes every command say where brokerlab runs, and exit."""
 
 import sys
 

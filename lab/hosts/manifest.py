@@ -1,4 +1,4 @@
-"""A record of everything that a lab creates outside its own memory, written before it is created.
+"""Records the cgroups and folders that a run creates, beforehand, so that `lab clean` can remove them after a kill.
 
 A lab that ends normally removes its cgroups and folders itself. A lab that was killed leaves its record, and ``clean``
 removes exactly what the record names, once the lab that wrote it has certainly ended: the machine has not rebooted

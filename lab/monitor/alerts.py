@@ -1,4 +1,4 @@
-"""Turns the conditions of each poll into alerts, each of which begins once and ends once. Pure; times are arguments."""
+"""Turns the problems that each poll of `lab monitor` finds into alerts, each of which begins and ends once. Pure."""
 
 import datetime
 from collections.abc import Iterable

@@ -1,5 +1,7 @@
-"""Remembers what a single poll cannot show: earlier members and masters, and how fast a master has written. Pure; times
-are arguments."""
+"""Keeps for `lab monitor` what one poll cannot show: earlier members and masters, and how fast a master writes. Pure.
+
+Times are arguments.
+"""
 
 from bisect import bisect_right
 from collections import Counter, deque

@@ -1,4 +1,4 @@
-"""The HTTP endpoint for Prometheus. Unfinished requests can neither use up this process nor block a scrape."""
+"""Serves the Prometheus metrics of `lab monitor` over HTTP. Unfinished requests cannot exhaust it or block a scrape."""
 
 import contextlib
 import socket

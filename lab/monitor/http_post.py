@@ -1,4 +1,4 @@
-"""A single HTTP POST request: with credentials from the address, and still a POST after a redirect."""
+"""Posts one alert of `lab monitor` over HTTP: with credentials from the URL, and still as a POST after a redirect."""
 
 import base64
 import http.client

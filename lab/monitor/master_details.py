@@ -1,4 +1,4 @@
-"""Asks masters for what is polled less often: the progress of consumer groups, dead letters and connected slaves.
+"""Asks RocketMQ's masters for what `lab monitor` polls less often: consumer progress, dead letters and slaves.
 
 Whatever a node does not report is returned as a `Gap`, so that a missing answer never looks like an empty backlog.
 """

@@ -1,4 +1,4 @@
-"""Polls a cluster once: all name servers and all brokers are asked at the same time, each of them once."""
+"""One poll of `lab monitor`: asks all name servers and brokers of a RocketMQ cluster at the same time, each once."""
 
 import asyncio
 import time

@@ -1,4 +1,4 @@
-"""Receivers of alerts: how each kind wants its messages, how many it takes, and what its answers mean. Pure.
+"""The webhook services to which `lab monitor` sends alerts: their message formats, rate limits and error codes. Pure.
 
 The limits and the error codes are those that the documents of DingTalk, WeCom, Feishu, Slack and Alertmanager name.
 """

@@ -1,4 +1,4 @@
-"""The state of a cluster and its alerts as plain text. Names that come from the cluster cannot control the terminal."""
+"""Formats the cluster's state and the alerts of `lab monitor` as plain text, with control characters made harmless."""
 
 from collections.abc import Iterator
 

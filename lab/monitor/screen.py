@@ -1,5 +1,7 @@
-"""The live view in a terminal. All texts are rich Text objects, so that names of brokers and groups are never read as
-markup."""
+"""The live view of `lab monitor` in a terminal.
+
+All texts are rich Text objects, so that names of brokers and groups are never read as markup.
+"""
 
 import sys
 

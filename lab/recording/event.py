@@ -1,4 +1,4 @@
-"""Events of a history: one JSON object in each line. The field names are those that the checkers read."""
+"""Builds one entry of a Jepsen-style history (invoke, ok, fail or info) with the fields that the checkers read."""
 
 from typing import Any, Final
 

@@ -1,4 +1,4 @@
-"""The file of a run that lists the kinds of file operations of its nodes."""
+"""Writes and reads a run's counts of the nodes' file operations, and of the crashes that were injected at each kind."""
 
 import contextlib
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Completes the journal of a killed worker, so that its successor can append to it."""
+"""Repairs the event log of a killed client process: its open operations become info, and a successor can append."""
 
 import os
 from dataclasses import dataclass

@@ -1,5 +1,7 @@
-"""Merges the journals into one history: sorted by time, with invocations before completions at equal times, and
-numbered."""
+"""Merges the event logs of a run's processes into one numbered history, sorted by time.
+
+At equal times, invocations come before completions.
+"""
 
 import contextlib
 import heapq

@@ -1,4 +1,4 @@
-"""Reads from a run's folder what its load has waited for."""
+"""Reads from a stored run's history when, and for what, the run paused its schedule of faults."""
 
 import msgspec
 

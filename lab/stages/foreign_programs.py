@@ -1,4 +1,4 @@
-"""Lists the programs and ports of a plan that are not the lab's own, so that users see them before the plan is run.
+"""Lists the external commands that a test plan would run and the ports that it would open, to show them beforehand.
 
 Plans are passed on between people: a run's folder contains its plan, and `lab replay` runs that plan again.
 """

@@ -1,7 +1,7 @@
-"""Ends a run early.
+"""Ends a test run early after Ctrl-C, SIGTERM or a fatal error, with a verdict if possible.
 
-The first Ctrl-C stops the load, then the lab heals, drains and judges as usual, for a few seconds at most. Then, or at
-a second one, it takes everything down at once. SIGTERM does the same, but never keeps an ended run from its verdict.
+The first Ctrl-C stops the load, then the lab heals, reads back and judges as usual, for a few seconds at most. Then, or
+at a second one, it takes everything down at once. SIGTERM does the same, but never keeps an ended run from its verdict.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""The last phase of a run: merges the journals into the history, and lets the checkers judge it."""
+"""The last phase of a run: merges the event logs of all processes into the history, and runs the checkers on it."""
 
 import shlex
 import time

@@ -1,4 +1,4 @@
-"""Carries out the stages of `lab.run` as a plan directs: its faults at their times, and its time limit.
+"""`Run`: carries out the stages of one test plan, with its faults at their times, until its time limit.
 
 Client workers are forked before the lab has an event loop or a long-lived thread; the nodes start at the same time.
 """

@@ -1,4 +1,4 @@
-"""What a run is waiting for at present, for the status line: what is missing, and when the lab will give up."""
+"""Holds what a run is waiting for at present and when it will give up, for the status line in the terminal."""
 
 import math
 from typing import Final

@@ -1,4 +1,4 @@
-"""The background process of a test's cluster, as the test's own process sees it: its start, its end and its folder."""
+"""Starts and stops the background process that runs a test's cluster, from the test's own process."""
 
 import contextlib
 import shutil

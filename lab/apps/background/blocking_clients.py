@@ -1,5 +1,7 @@
-"""The producer and the consumer of a test on a cluster with name servers, whose client runs in the test's own process.
-Each call returns when its work is done."""
+"""The synchronous RocketMQ producer and consumer that a Python test gets from `brokerlab.cluster()`.
+
+The client runs in the test's own process. Each call returns when its work is done.
+"""
 
 import queue
 from collections.abc import Callable, Sequence

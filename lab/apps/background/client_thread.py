@@ -1,5 +1,4 @@
-"""Runs the asynchronous RocketMQ client for synchronous code: an event loop in a thread, with sockets of a host of the
-lab."""
+"""Runs the asynchronous RocketMQ client for synchronous tests: an event loop in a thread, on the cluster's network."""
 
 import asyncio
 import contextlib

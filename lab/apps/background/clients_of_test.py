@@ -1,4 +1,4 @@
-"""Makes the producers and consumers that a test's own code uses."""
+"""Creates the producers and consumers that a Python test asks `brokerlab.cluster()` for, with any broker."""
 
 import contextlib
 

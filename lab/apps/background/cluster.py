@@ -1,4 +1,4 @@
-r"""A cluster for a program under test. One call starts it, and it ends with the process that made the call.
+r"""`brokerlab.cluster()`: the Python API that starts a cluster for a test. The cluster ends with the calling process.
 
 with cluster(topics=["orders"]) as c:
     app = c.spawn("./order-service", acknowledged=r"placed (\S+)")

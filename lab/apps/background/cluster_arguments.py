@@ -1,4 +1,4 @@
-"""Turns the arguments of `brokerlab.cluster(…)` into the tables of a plan, and refuses arguments that do not fit."""
+"""Turns the arguments of `brokerlab.cluster(…)` into a test plan as parsed TOML, and rejects those that do not fit."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path

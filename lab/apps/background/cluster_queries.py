@@ -1,4 +1,4 @@
-"""Answers the questions about the nodes and hosts of a background cluster."""
+"""Answers queries about the nodes and hosts of a running background cluster, as for `lab status` and `lab exec`."""
 
 import os
 import random

@@ -1,4 +1,4 @@
-"""Plays the default faults of `lab try` in a test."""
+"""Injects and heals the default faults of `lab try` from a Python test, while the user's applications run."""
 
 import time
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Tells the user which calls of a test our nodes served although Apache's would refuse, ignore or delay them."""
+"""Warns a Python test of calls that brokerlab's own broker served but Apache RocketMQ would refuse, ignore or delay."""
 
 import contextlib
 import warnings

@@ -1,4 +1,4 @@
-"""Records operators' commands as steps of a background cluster's run, as a plan's step `command` is recorded.
+"""Records the admin commands that a user runs on a background cluster in its history, as if a plan had run them.
 
 Their processes belong to others: `spawn` starts a program whose output a test reads, and `lab exec` runs one on the
 user's terminal.

@@ -1,4 +1,4 @@
-"""Injects and heals the faults that a person or a program asks a background cluster for, one at a time."""
+"""Injects and heals faults on request (`lab inject`, `lab heal` or a test) in a background cluster, one at a time."""
 
 import asyncio
 import dataclasses

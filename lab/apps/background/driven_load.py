@@ -1,4 +1,4 @@
-"""The user's side of the load of a background cluster: starts and stops it, and has the run drained."""
+"""Lets a Python test or `lab down` start and stop the generated load on a background cluster, and read it all back."""
 
 import contextlib
 import time

@@ -1,5 +1,7 @@
-"""Takes a background cluster through the phases of a run as a person or a program directs, with the phases of
-`lab run`. A cluster that gets no load only records its faults, and the exits of its nodes."""
+"""Takes a background cluster through the phases of `lab run` (load, faults, final read) when a user asks for each.
+
+A cluster that gets no load only records its faults, and the exits of its nodes.
+"""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""An experiment in Python: the lab's own load, the nodes' logs, and the verdict about load and programs."""
+"""The part of `brokerlab.cluster()` that runs generated load, searches the nodes' logs, and computes the verdict."""
 
 import contextlib
 import re

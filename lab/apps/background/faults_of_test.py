@@ -1,4 +1,4 @@
-"""Has the background process inject and heal a test's faults, and adds their times to the test's recording."""
+"""Asks the background process to inject and heal a Python test's faults, and records their times for its report."""
 
 import time
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""What the background process knows of the topics of its cluster, beyond what the brokers say at present."""
+"""Remembers which topics a background cluster has had, so that a topic that vanishes counts as a loss.
+
+It also notes which topics cannot be read completely, and whose leader a fault such as ``kill:leader`` hits.
+"""
 
 from collections.abc import Collection, Sequence
 

@@ -1,4 +1,4 @@
-"""The nodes of a background cluster and their logs, as a test sees them."""
+"""The objects by which a Python test reads and searches the logs of its cluster's nodes."""
 
 import contextlib
 import threading

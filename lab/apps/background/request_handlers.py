@@ -1,4 +1,4 @@
-"""Carries out the requests of the control socket in the background process."""
+"""Handles the requests that CLI commands and tests send to a background cluster, and resets it between two tests."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""A fault that a test has injected into a background cluster, and heals itself."""
+"""The handle that a Python test gets for a fault that it has injected or scheduled, and by which it heals the fault."""
 
 import contextlib
 import time

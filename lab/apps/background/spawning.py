@@ -1,4 +1,4 @@
-"""Starts a test's programs and operator's commands on the hosts of its cluster."""
+"""`Cluster.spawn`: starts a user's application, or an admin command, on a host of a Python test's cluster."""
 
 import contextlib
 import os

@@ -1,8 +1,8 @@
-"""Reads and writes the topics of a background cluster through its system's abilities, in the background process.
+"""Reads and writes a background cluster's topics through the broker's driver, and says whether a read is complete.
 
-A test asks for the result (`lab.apps.programs.messages`). Any read shows that a key is there. That a key is missing is
-shown only by a read that is proven complete: a system may hide acknowledged messages while a replica is away, as Kafka
-does above its high watermark.
+A test asks for the result (`lab.apps.programs.messages`). Any read shows that a message is there. That one is missing
+is shown only by a read that is proven complete: a broker may hide acknowledged messages while a replica is away, as
+Kafka does above its high watermark.
 """
 
 import asyncio

@@ -1,6 +1,7 @@
-"""The producer and the consumer of a test on a system whose client runs in the background process.
+"""The producer and consumer that a Python test gets for brokers other than RocketMQ.
 
-They have the methods and results of those in `blocking_clients`, and use the abilities ``send`` and ``read_topic``.
+The real client runs in the background process, as the driver's ``send`` and ``read_topic``. These classes have the
+methods and results of those in `blocking_clients`.
 """
 
 import time

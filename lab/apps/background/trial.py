@@ -1,5 +1,6 @@
-"""`lab try`: runs a producer and its consumers on a cluster with the faults of a plan, and checks that every message
-which the producer regards as stored is there or was handled.
+"""`lab try`: runs a user's producer and consumers on a cluster under faults, and checks that no message is lost.
+
+Every message that the producer regards as stored must be in the topic, or have been processed by a consumer.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""The requests about the nodes and hosts of a background cluster, and their answers."""
+"""The request and response types with which commands such as `lab status` query or stop a background cluster."""
 
 from typing import Final
 

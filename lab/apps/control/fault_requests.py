@@ -1,4 +1,4 @@
-"""The requests that inject and heal faults or record an operator's command, and their answers."""
+"""The request and response types for injecting and healing faults in a background cluster, and recording commands."""
 
 from msgspec import Struct
 

@@ -1,4 +1,4 @@
-"""The requests about the lab's own load on a background cluster, and their answers."""
+"""The request and response types that start, stop and read back the generated load on a background cluster."""
 
 from msgspec import Struct
 

@@ -1,4 +1,4 @@
-"""The requests about users' programs on a background cluster, and their answers."""
+"""The request and response types that start and observe a user's applications on a background cluster."""
 
 from enum import StrEnum, auto
 from typing import Any

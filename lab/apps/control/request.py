@@ -1,4 +1,4 @@
-"""What all requests of the control socket have in common, and their JSON form.
+"""The base types and the JSON encoding of the requests that commands and tests send to a background cluster.
 
 ``Heal(id="f1")`` is sent as ``{"do": "heal", "id": "f1"}``. Its class derives from ``Request[Healing]``, so its answer
 is a `Healing`.

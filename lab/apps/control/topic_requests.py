@@ -1,4 +1,4 @@
-"""The requests about the topics of a background cluster, and their answers."""
+"""The request and response types that create, empty, read and write the topics of a background cluster."""
 
 from typing import Any, Literal
 

@@ -1,5 +1,6 @@
-"""The faults of everyday failures, such as a killed leader, for `lab try`, users' tests and assessments.
+"""Builds the faults for everyday failures, such as a killed leader, for `lab assess`, `lab try` and users' tests.
 
-`faults` derives them from a `target`, and `program_steps` adapts them to users' programs. They read a cluster's claims
-and its topology, and never ask which system it is.
+The code calls such a failure scenario an "event". `faults` derives its faults from a description of the cluster
+(`target`), and `program_steps` adapts them to users' applications. They read the cluster's topology and the guarantees
+that it claims, and never ask which broker it is.
 """

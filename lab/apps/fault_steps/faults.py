@@ -1,4 +1,7 @@
-"""The faults of each event on a given cluster, as the tables of a plan."""
+"""Builds the [[fault]] entries of a test plan for each failure scenario of `lab assess` and `lab try`.
+
+Examples are an isolated leader, a full disk and a rolling restart. The faults are fitted to the given cluster.
+"""
 
 import math
 from collections.abc import Callable, Sequence

@@ -1,4 +1,4 @@
-"""The faults with which users' programs are tried: those of the events, adapted to clients that are not the lab's."""
+"""Builds the default faults of `lab try`: common broker failures and consumer crashes, fitted to a user's clients."""
 
 from collections.abc import Callable, Sequence
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""What events know of a cluster."""
+"""Describes the cluster for which `lab assess` and `lab try` build their faults: its topology and its guarantees."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field

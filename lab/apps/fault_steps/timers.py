@@ -1,4 +1,4 @@
-"""How a cluster's timers make its downtimes vary, and how repeated faults meet those timers in different phases."""
+"""Estimates how much a cluster's timers make downtime vary, and staggers the fault in repeated runs to cover that."""
 
 import math
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""What the lab knows of a consumer while it prepares a stop: which keys wait for it, and which it has committed."""
+"""Tracks which messages wait for a user's consumer and which it has committed, while `lab try` prepares to stop it."""
 
 import time
 from collections import Counter

@@ -1,6 +1,6 @@
-"""Brings a consumer to the write at which it is stopped, and keeps it there until the stop.
+"""Pauses a user's consumer just before a chosen write, so that `lab try` can crash or stop it in mid-message.
 
-A consumer that is held before the first write for a message has done nothing for it. So whatever it commits then is
+A consumer that is paused before the first write for a message has done nothing for it. So whatever it commits then is
 committed too early, however quick its work is.
 """
 

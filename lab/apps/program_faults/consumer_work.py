@@ -1,4 +1,7 @@
-"""Tells from a consumer's recorded writes which of them are its work on messages. Pure."""
+"""Picks out of a consumer's recorded system calls the writes that process messages, such as to its database. Pure.
+
+`lab try` crashes the consumer just before one of them.
+"""
 
 from bisect import bisect_right
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""The ids and target words by which a plan for users' programs asks for faults that `lab run` does not have."""
+"""Constants: the ids of the faults that only `lab try` has, such as a consumer crash, and its target ``connected``."""
 
 from typing import Final
 

@@ -1,5 +1,7 @@
-"""The user's side of the faults that the background process plays (`lab.apps.program_faults.played_faults`), and the
-values that the two exchange."""
+"""Asks the background process to run the faults of `lab try`, and follows their progress from the user's process.
+
+It also has the messages that the two exchange. `lab.apps.program_faults.played_faults` is the other side.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Holds a consumer before a chosen write of its work, while its commits and its lines flow."""
+"""Blocks one write of a user's consumer, such as to its database, while its offset commits and output go through."""
 
 import math
 import time

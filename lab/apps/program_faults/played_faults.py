@@ -1,4 +1,4 @@
-"""Carries out the faults of a plan in the background process, with the scheduler of `lab run`.
+"""Runs the faults of `lab try` in the cluster's background process, with the fault scheduler of `lab run`.
 
 The programs' output is read in the user's process. `lab.apps.program_faults.fault_play` reports it from there, fetches
 what the faults have done, and releases those that wait for the programs.

@@ -1,4 +1,4 @@
-"""Kills and pauses users' programs as faults, with proofs as for nodes.
+"""Kills and pauses a user's applications as faults, and verifies the effect as for the cluster's nodes.
 
 A program has no port that the lab could ask, so the proofs rest on what the kernel says of its process.
 """

@@ -1,4 +1,7 @@
-"""Tells the scheduler of faults what users' programs do, in place of the reports of the lab's own clients."""
+"""Tells the fault scheduler whether a user's applications make progress, from the message ids that they print.
+
+In `lab try` this takes the place of the reports of the lab's own clients.
+"""
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Reads the faults that are aimed at users' programs. Pure."""
+"""Parses the faults that hit a user's applications, such as ``kill:consumer``, and maps them to hosts. Pure."""
 
 import re
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""Follows the faults of a plan while the programs of `lab try` run, and waits for the programs to go on after them."""
+"""Follows the faults of `lab try` while the user's applications run, and waits for these to resume after each."""
 
 import contextlib
 import math

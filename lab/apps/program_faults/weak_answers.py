@@ -1,7 +1,7 @@
-"""Makes a leader whose followers are dead give the producer a weak answer, before that leader is killed.
+"""For `lab try`: makes a leader without followers give the user's producer a status such as FLUSH_SLAVE_TIMEOUT.
 
-A weak answer, such as RocketMQ's FLUSH_SLAVE_TIMEOUT, is no acknowledgement, and client libraries raise no error for
-it. A leader usually sends it later than a client's timeout ends, so the lab has it answer at once.
+The leader is killed afterwards. Such a "weak answer" is no acknowledgement, and client libraries raise no error for it.
+A leader usually sends it later than a client's timeout ends, so the lab has it answer at once.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The addresses that a user offers to programs beside the cluster's own: ports of this machine, and aliases. Pure."""
+"""Parses --reach and --alias, which let a user's application reach local ports and use its usual host names. Pure."""
 
 import ipaddress
 import re

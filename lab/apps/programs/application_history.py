@@ -1,5 +1,4 @@
-"""Writes the history of a user's own programs in the format of the lab's runs, so that the same checks judge it and the
-same page shows it. Pure.
+"""Converts the output of a user's applications to a Jepsen-style history, for the same checks and report as any run.
 
 A program's output says that a message was acknowledged, and nothing of when it was sent or which broker took it. So
 each acknowledged key becomes a send that takes no time, and whose queue is its topic.

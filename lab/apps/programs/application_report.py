@@ -1,4 +1,4 @@
-"""Collects what one test or `lab try` sees of the user's programs, and writes it into the journals of their cluster."""
+"""Collects what `lab try` or a test observes of the user's applications, and writes it to the cluster's event logs."""
 
 import os
 import shlex

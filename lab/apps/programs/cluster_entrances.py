@@ -1,5 +1,7 @@
-"""Keeps the usual addresses and the aliases on the programs' hosts pointed at the nodes that run, as a Kubernetes
-Service does. It runs in the background process."""
+"""Keeps addresses such as localhost:9092 pointed at running brokers for a user's applications.
+
+It works as a Kubernetes Service does, also for the names of --alias, and runs in the background process.
+"""
 
 import asyncio
 import contextlib

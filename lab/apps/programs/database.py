@@ -1,4 +1,4 @@
-"""Asks an application's own database for its keys, in place of a pattern for its output."""
+"""Gets the ids of an application's messages by querying its own database, instead of matching its output."""
 
 import contextlib
 import os

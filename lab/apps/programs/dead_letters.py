@@ -1,4 +1,4 @@
-"""Looks for unhandled keys in the dead-letter queues of a cluster, so that nobody waits for them or calls them lost."""
+"""Looks in the dead-letter queues for messages that a user's consumers have not processed, so none is called lost."""
 
 import re
 import time

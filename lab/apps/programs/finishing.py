@@ -1,4 +1,4 @@
-"""Ends users' programs after the faults: waits for the consumers, stops all, and records what the topics have then."""
+"""Ends a test of a user's applications: lets the consumers catch up, stops all, and records what the topics hold."""
 
 import contextlib
 import time

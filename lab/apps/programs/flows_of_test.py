@@ -1,5 +1,7 @@
-"""Finishes the programs of a test that asks for a verdict. Unlike `lab try`, it may have several producers and topics,
-and need not say which belong together."""
+"""Groups a Python test's producers and consumers by topic, and lets each group finish before the verdict.
+
+Unlike `lab try`, a test may have several producers and topics, and need not say which belong together.
+"""
 
 import time
 from collections.abc import Mapping, Sequence

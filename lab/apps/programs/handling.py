@@ -1,4 +1,4 @@
-"""Waits until users' consumers have handled acknowledged keys, and until an interrupted producer goes on."""
+"""Waits until a user's consumers have processed all acknowledged messages, and an interrupted producer has resumed."""
 
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Ends a trial after Ctrl-C or SIGTERM, so that its keys so far get a verdict."""
+"""Winds up `lab try` after Ctrl-C or SIGTERM, so that the messages sent so far still get a verdict."""
 
 import contextlib
 import signal

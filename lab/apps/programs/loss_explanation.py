@@ -1,5 +1,4 @@
-"""Renders lost messages for the reader of a failed test: their keys, the checkers' explanation, and which faults were
-active when they were acknowledged. Pure."""
+"""Writes the failure text of a test that lost messages: their ids, the cause, and the faults active at the time."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise

@@ -1,4 +1,4 @@
-"""Finds the messages of a topic that belong to given keys, and decides whether a missing key proves a loss. Pure."""
+"""Matches the message ids that an application printed with a topic's messages, and decides if a missing one is lost."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Reads the messages of a topic from the background process, and finds the acknowledged keys that are missing there.
+"""`Cluster.messages()`: reads a topic for a Python test, and finds the acknowledged messages that are missing there.
 
 An incomplete read proves nothing, neither a loss nor its absence: it raises UnprovenError.
 """

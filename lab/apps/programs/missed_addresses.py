@@ -1,5 +1,4 @@
-"""Finds, in the packets of the programs' hosts, the addresses that programs have tried in vain, and names the option
-that would offer each. Pure."""
+"""Finds in captured packets the addresses that a user's application failed to reach, and suggests options. Pure."""
 
 import contextlib
 import socket

@@ -1,4 +1,7 @@
-"""Says which parts of a plan's table [judge] cannot judge a user's programs, of which the lab sees only the output."""
+"""Drops those pass conditions of a test plan ([judge]) that `lab try` cannot measure, and says which they are.
+
+Of a user's applications the lab sees only the output.
+"""
 
 import json
 import shlex

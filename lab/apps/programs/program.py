@@ -1,5 +1,4 @@
-"""A user's program on a host of the cluster, as the test sees it: its output, the keys that it has acknowledged, and
-its end."""
+"""The handle of a user's application that runs on the test cluster: its output, the message ids in it, and its exit."""
 
 import contextlib
 import os

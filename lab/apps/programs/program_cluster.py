@@ -1,4 +1,4 @@
-"""What the waits for users' programs need of their cluster."""
+"""The part of `Cluster` that the code which waits for a user's applications needs, as a Protocol."""
 
 from collections.abc import Sequence
 from typing import Protocol

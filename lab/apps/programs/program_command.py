@@ -1,4 +1,4 @@
-"""Finds the file of a user's program, and the name under which it is reported."""
+"""Resolves the command line of a user's application for `lab try`: its executable, and its name in reports."""
 
 import os
 import re

@@ -1,5 +1,4 @@
-"""Keeps the first bytes of the TCP connections that users' programs open, so that their system can tell from them how
-the programs send and receive.
+"""Captures the first bytes of an application's TCP connections, from which a driver tells how it sends and consumes.
 
 The bytes are copied from a packet socket in the network of each client host. They stay in memory, and nothing is sent.
 """

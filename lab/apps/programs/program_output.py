@@ -1,4 +1,4 @@
-"""Decodes the output of a program, and finds the acknowledged keys in its lines. Pure."""
+"""Decodes the output of a user's application, and extracts the ids of acknowledged messages by a pattern. Pure."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Compares the keys that running programs have printed with a topic's messages and with the positions of its groups."""
+"""Measures how far a user's consumers have got: compares the ids that they print with the topic and its offsets."""
 
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence

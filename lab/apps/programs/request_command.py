@@ -1,4 +1,4 @@
-"""Checks the command of --request, which the lab repeats to make a service send. Pure."""
+"""Validates `lab try --request`, a command such as curl that the lab repeats to make a user's service send. Pure."""
 
 import contextlib
 import re

@@ -1,4 +1,4 @@
-"""The program that repeats a user's request beside a service, and prints a line with the outcome of each.
+"""The helper process of `lab try --request`: repeats the user's command, and prints a line with each outcome.
 
 Its arguments are the path of its `SINGLY` file, the pattern for the keys in a request's output, which may be empty, and
 the command.

@@ -1,4 +1,4 @@
-"""What `lab try` is asked to run, and what it finds."""
+"""The input and result types of `lab try`: the user's applications with their pass conditions, and the verdict."""
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field

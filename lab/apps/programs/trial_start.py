@@ -1,4 +1,4 @@
-"""Waits until the programs of `lab try` are at work, since its faults count from then."""
+"""Waits until the applications of `lab try` have sent and processed a first message; the faults count from then."""
 
 import time
 from collections.abc import Sequence

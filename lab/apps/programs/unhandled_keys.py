@@ -1,4 +1,4 @@
-"""Answers `Cluster.unhandled`: waits for the keys that a test names, and explains those that stay unhandled."""
+"""`Cluster.unhandled()`: waits until a test's consumers have processed given messages, and explains those left over."""
 
 import contextlib
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,5 +1,7 @@
-"""Says what a trial of programs has not tried: the usual mistakes that its faults could not expose, and the losses
-that the settings allow. Pure."""
+"""Lists what a run of `lab try` has not covered: client mistakes that its faults could not expose, and allowed losses.
+
+The latter are the losses that the broker's settings permit. Pure.
+"""
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""What `--model` means for a stored run: the model of its workload."""
+"""Chooses the consistency model for `lab check RUN --model` on a stored run: that of the run's workload."""
 
 from pathlib import Path
 from typing import Any

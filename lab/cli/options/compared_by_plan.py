@@ -1,4 +1,4 @@
-"""Reads the keys with which a plan itself asks for a comparison, as the options --vary and --cuts do."""
+"""Reads the keys `vary` and `cuts`, by which a test plan asks `lab run` for several runs, as --vary and --cuts do."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Ends the refusal of a plan with a command that the lab accepts, if further options or a real run make one."""
+"""When `lab run` rejects a plan, appends a command line that would work, if further options or a real run make one."""
 
 import contextlib
 from collections.abc import Callable, Iterator, Sequence

@@ -1,4 +1,7 @@
-"""What commands do once and as the user, before they start again in a user namespace or through sudo."""
+"""Downloads what a command needs, as the user, before it starts again in a user namespace or through sudo.
+
+It also gives such commands the option --offline.
+"""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""The options that several commands have for how a plan is run."""
+"""Declares the command-line options on how a test plan is run, which `lab run` shares with other commands."""
 
 import click
 

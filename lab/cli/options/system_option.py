@@ -1,4 +1,4 @@
-"""Tells on stderr what --system means, where the word names another server than the one that runs."""
+"""Prints a notice if the broker that --system names is replaced by a compatible server in the run."""
 
 import contextlib
 import os

@@ -1,1 +1,1 @@
-"""Wall clocks of single hosts that can be wrong; see `host_clocks`."""
+"""Gives each host a wall clock that the fault ``clock:`` can set wrong; see `host_clocks`."""

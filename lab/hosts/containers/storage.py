@@ -1,4 +1,4 @@
-"""The file systems of one container. All that it writes, apart from tmpfs mounts, lies in the node's store.
+"""Mounts the file systems of a node's container, so that all its writes, apart from tmpfs, land on the node's disk.
 
 Unmounting an overlay syncs the file system below it, which would save data that a later power cut must lose. So the
 overlay stays mounted from one incarnation to the next, and is unmounted only after a power cut or with its store.

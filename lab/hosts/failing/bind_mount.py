@@ -1,4 +1,4 @@
-"""A node's store directly on its file system, without FUSE. Such a disk can only be full.
+"""Bind-mounts a node's data folder without FUSE. The only fault of such a disk is to be full.
 
 The kernel then refuses a write to a mapped file at once, with SIGBUS, while behind FUSE it fails only at its sync. In
 return nothing counts the node's requests, so its use of the disk is read from its files and its logs.

@@ -1,4 +1,4 @@
-"""The faults of a failing disk, as the lab sends them to the FUSE process. Pure."""
+"""The message that tells a disk's FUSE server how to fail at present, such as with which error numbers. Pure."""
 
 import struct
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Carries out the requests of a FUSE file system in the folder below it."""
+"""The pass-through file operations of the FUSE file system that injects disk faults, done in the real folder below."""
 
 import ctypes
 import errno

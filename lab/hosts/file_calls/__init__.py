@@ -1,5 +1,7 @@
-"""Holds an unmodified program before a system call, by seccomp's user notification: a node before it changes a file,
-and a user's consumer before it writes its work.
+"""Pauses an unmodified program just before a system call, so that a fault can crash it exactly there.
+
+It uses seccomp's user notification, and "holds" a node before it changes a file, or a user's consumer before it writes
+the result of a message. The "gate" is the helper process that answers the intercepted calls.
 
 * `launcher` installs the filter of `system_calls` and becomes the node
 * `gate_process` answers each call through a `listener`, and learns a node's file from `decoding`

@@ -1,4 +1,4 @@
-"""Finds out through /proc what a waiting system call is about to do to a node's store.
+"""Decodes a system call that seccomp has intercepted, through /proc: which of a node's data files it changes, and how.
 
 `create` is also a new folder or link, and `delete` the removal of a folder. The path of a `rename` is the new
 name. `truncate` includes opening a file with O_TRUNC. `sync` is fsync, fdatasync, syncfs, msync, or the submission of

@@ -1,4 +1,4 @@
-"""Finds out through /proc where a waiting write of a user's program goes, and what it writes."""
+"""Finds out through /proc where an intercepted write of a user's application goes, and what it writes."""
 
 import contextlib
 import ctypes

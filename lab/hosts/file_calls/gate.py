@@ -1,7 +1,8 @@
-"""Starts nodes and users' programs with a filter for their system calls, and lets faults wait for one. Implements
-`nemesis.timing.file_moments.FileWatch` and `nemesis.timing.write_orders.WriteGate`.
+"""Starts nodes and users' applications under a seccomp filter, and lets a fault wait for one of their system calls.
 
-Each order to the gate's process has a number, which its answer repeats. A trap has that of the order that armed it.
+Implements `nemesis.timing.file_moments.FileWatch` and `nemesis.timing.write_orders.WriteGate`. A helper process
+(`gate_process`) intercepts the calls. Each order to it has a number, which its answer repeats. A trap has that of the
+order that armed it.
 """
 
 import asyncio

@@ -1,5 +1,6 @@
-"""The process that answers all filtered system calls. It holds a node at the file operation that a fault waits for, and
-a user's consumer at its work.
+"""The helper process that answers the system calls which seccomp intercepts, and blocks the one a fault waits for.
+
+That is a node's file operation, or a write of a user's consumer.
 
 It is no thread of the lab, because every call would then wait for the lab's interpreter lock. Each node has a thread,
 since looking at a file on a hung disk blocks. The lab and this process exchange lines of JSON; see `gate`.

@@ -1,4 +1,4 @@
-"""The program that installs a seccomp filter, hands its listener to the gate's process, and then becomes the node.
+"""A launcher that installs a seccomp filter, hands its listener to the lab's helper process, and executes the node.
 
 It starts with the lab's environment, since that of a node may be wrong for Python, and it imports little, since every
 start of a node waits for it. The modules json, signal and socket would double its CPU time.

@@ -1,5 +1,6 @@
-"""Answers the writes of one start of a user's program, in the gate's process: it records them, holds them or lets them
-pass, as the lab has ordered.
+"""Records, blocks or passes the intercepted writes of a user's application, so `lab try` can crash it before one.
+
+It runs in the helper process (`gate_process`), for one start of the application, as the lab has ordered.
 
 A held thread waits in its call. But an event loop must go on with its timers and other messages, as it does beside a
 slow database. So its write ends with EAGAIN, as if the socket's buffer were full, and is held anew when it comes again.

@@ -1,4 +1,4 @@
-"""Tries on a scratch folder whether this machine lets the lab hold a program at a file operation.
+"""Tests in a scratch folder whether seccomp on this machine lets the lab pause a program at a file operation.
 
 Every run that watches file operations does this first, so it does without the gate's process, which is slow to start.
 """

@@ -1,4 +1,4 @@
-"""Reads what the kernel counts of the lab's lack of CPU time and of memory, in both versions of cgroups."""
+"""Reads the kernel's counters of CPU waits, free memory and OOM kills for the lab, from cgroups of version 1 or 2."""
 
 import contextlib
 import os

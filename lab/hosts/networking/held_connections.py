@@ -1,7 +1,7 @@
-"""Holds open TCP connections between hosts, with one nftables table in the switch for each fault.
+"""Carries out the fault ``hold``: drops the packets of open TCP connections with nftables, while new ones work.
 
-Implements ``nemesis.injectors.network_injectors.HeldConnections``. The hosts' kernels keep what the switch drops, and
-retransmit it.
+Implements ``nemesis.injectors.network_injectors.HeldConnections``, with one table in the switch for each fault. The
+hosts' kernels keep what the switch drops, and retransmit it.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Offers ports of this machine on the loopback interface of some hosts, and takes them away as a fault.
+"""Lets a user's application reach local ports, such as its database's (--reach), and cuts them off as a fault.
 
 Implements ``nemesis.injectors.network_injectors.DatabasePorts``. The relay of `machine_ports` carries the connections.
 """

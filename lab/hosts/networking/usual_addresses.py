@@ -1,4 +1,4 @@
-"""The rules by which an address such as localhost:9092 leads from a program's host to one of several nodes.
+"""Builds the nftables rules that lead an application's connections to, say, localhost:9092 to one of several brokers.
 
 They change a packet's destination in the sender's host, so it crosses the switch and meets every fault. An open
 connection stays with its node when the rules change.

@@ -1,4 +1,4 @@
-"""Finds out by experiment what this machine can do for a lab; each experiment uses a scratch namespace or folder.
+"""Tests which kernel features, tools and privileges this machine offers, each in a scratch namespace or folder.
 
 A plan that needs an ability that the machine lacks is refused before anything starts. Tests are skipped by ability,
 never by platform.

@@ -1,4 +1,7 @@
-"""The one command that gives a machine an ability which it lacks, as this user would have to type it."""
+"""Builds the command to suggest when this machine lacks a package or a privilege, as this user would have to type it.
+
+An example is the installation of a missing program, with sudo if that is needed.
+"""
 
 import os
 import shlex

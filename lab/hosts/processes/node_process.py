@@ -1,4 +1,4 @@
-"""The process of one incarnation of a node, as the supervisor holds it."""
+"""The supervisor's handle of one started process of a node; each restart gets a new one."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""What is known about the nodes of a run, whether their processes are real or simulated."""
+"""Keeps each node's starts, exits and latest process during a run, whether the processes are real or simulated."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Changes the names in a store after a power cut to those of a crash state."""
+"""After a simulated power cut, keeps or undoes the unsynced creations, renames and deletions in a node's data folder.
+
+`crash_states` decides which of them survive.
+"""
 
 import os
 import shutil

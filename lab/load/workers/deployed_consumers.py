@@ -1,4 +1,4 @@
-"""The lab's side of the step deploy: it keeps each consumer's orders, and sends them to the workers."""
+"""Tells the client processes which consumers to stop, add or restart for the action ``deploy``."""
 
 import asyncio
 from collections.abc import Container, Sequence

@@ -1,4 +1,4 @@
-"""Forks the successors of killed workers, and the workers of a load that begins in a running cluster.
+"""Forks client processes in mid-run: to replace killed ones, or for a load that begins on a running cluster.
 
 The lab cannot fork safely once it has threads and an event loop. This process is forked before that, and does nothing
 else.

@@ -1,4 +1,4 @@
-"""The client workers as the nemesis kills, pauses and observes them, with the same faults and proofs as nodes."""
+"""Lets the nemesis kill, pause and observe the load-generating client processes in the same way as nodes."""
 
 import asyncio
 import contextlib

@@ -1,4 +1,4 @@
-"""The messages between the lab and its client workers, sent over pipes; plain frozen values."""
+"""The commands and reports that the lab and its load-generating client processes exchange over pipes."""
 
 from dataclasses import dataclass, field
 

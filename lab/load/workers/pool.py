@@ -1,6 +1,4 @@
-"""The lab's side of its client workers: it forks them early, exchanges messages over pipes, and notices when one
-dies.
-"""
+"""Manages the load-generating client processes: forks them early, talks to them over pipes, notices when one dies."""
 
 import asyncio
 import atexit

@@ -1,1 +1,1 @@
-"""What clients do: send, consume, append and read, drain; and how answers are classified as outcomes."""
+"""What the lab's clients do (send, consume, append, read, final read), and how each result becomes ok, fail or info."""

@@ -1,4 +1,4 @@
-"""The contract between the lab and a workload without messages, whose clients call operations that a model judges.
+"""The API for writing a Jepsen-style workload, such as a register or a lock, whose calls are checked against a model.
 
 Users import these names from ``brokerlab.workload``.
 """

@@ -1,4 +1,4 @@
-"""The clients of one host, as a system gives them to a worker."""
+"""The interfaces through which a broker's driver provides the producers and consumers of one client host."""
 
 import asyncio
 from abc import ABC, abstractmethod

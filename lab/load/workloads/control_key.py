@@ -1,4 +1,7 @@
-"""Plans the calls that show whether a missing kept key or lock would also be missing without a fault."""
+"""Plans a control experiment after a key or a lock has vanished: the same calls on a new key, without a fault.
+
+If that one vanishes too, as by an expiry, the fault was not the cause.
+"""
 
 import json
 from collections.abc import Iterable

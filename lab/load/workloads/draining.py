@@ -1,7 +1,8 @@
-"""Drains one queue: appends a last message (sentinel) until it is acknowledged, then reads the queue until it is seen.
+"""The final read of one queue: appends an end marker until it is acknowledged, then reads until the marker is seen.
 
-An empty answer never ends a drain; only the sentinel or the deadline does. Every attempt uses a new client that starts
-at the queue's minimum offset and belongs to no consumer group. Partial results of failed attempts are kept as evidence.
+An empty response never ends the read; only the marker (`Sentinel`) or the deadline does. Every attempt uses a new
+client that starts at the queue's minimum offset and belongs to no consumer group. Partial results of failed attempts
+are kept as evidence.
 """
 
 import asyncio

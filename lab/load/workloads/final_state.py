@@ -1,4 +1,4 @@
-"""Derives from the recorded calls how the final state of each key is read, in the way that fits the model.
+"""Works out the final reads of a workload such as a register or a set: which call fetches the last state of each key.
 
 It uses only operations that the workload has called or declared as reads, since its client may know no others.
 """

@@ -1,5 +1,7 @@
-"""Planted flaws of the clients. Each one records something that was not observed, or leaves out a required step, and a
-checker must notice it."""
+"""Bugs that a plan can switch on in the lab's own clients, to test that the checkers notice them.
+
+Each one records something that was not observed, or leaves out a required step.
+"""
 
 from enum import StrEnum
 from typing import Final

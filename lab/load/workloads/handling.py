@@ -1,4 +1,4 @@
-"""The work of a consumer on the messages that it has received."""
+"""Simulates a consumer's processing of received messages: spends the plan's time on them, and records that."""
 
 from lab.load.workloads.client_process import ClientProcess, Entries
 from lab.load.workloads.load_clock import LoadClock

@@ -1,5 +1,7 @@
-"""How an operation ended: ok, fail (it certainly did not happen) or info (unknown), and how strong an acknowledgement
-is. Its strength follows from what the configuration *guarantees*, never from what usually happens."""
+"""Classifies an operation as ok, fail (it certainly did not happen) or info (unknown), and rates acknowledgements.
+
+The strength of an acknowledgement follows from what the configuration *guarantees*, never from what usually happens.
+"""
 
 from dataclasses import dataclass, field
 from typing import Any, Final

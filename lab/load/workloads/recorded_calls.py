@@ -1,6 +1,6 @@
-"""The calls in the workers' journals, and the request for the final reads of a workload without messages.
+"""Reads back the recorded calls of a workload such as a register or a lock, and has the types of its final reads.
 
-The journals also have the operations of workers that a fault has killed.
+The calls come from the client processes' event logs, also from those of processes that a fault has killed.
 """
 
 import re

@@ -1,2 +1,4 @@
-"""Checks whether a plan can be carried out. `checks` lists all checks; `checked_plan` applies them and returns a
-`CheckedPlan`."""
+"""Validates and completes a test plan before anything is started. The checks of a history are in `checkers`.
+
+`checks` lists all validations; `checked_plan` applies them and returns a `CheckedPlan`.
+"""

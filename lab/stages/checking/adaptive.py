@@ -1,4 +1,4 @@
-"""Checks of plans whose faults are drawn while they run, and the values that such plans get by default."""
+"""Validates test plans whose faults are chosen at random during the run, as in `lab search`, and adds defaults."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""`CheckedPlan`: a plan that was checked. Only this module can make one, and no cluster starts without it.
+"""Validates a test plan and returns a `CheckedPlan`. Only this module can make one, and no cluster starts without it.
 
 `check_tables` checks a plan that a user wrote, and reports the line of each mistake. `check_plan` checks a plan that a
 program made. `plan_of_tables` is for callers that only show, store or vary a plan: it needs neither a release nor a

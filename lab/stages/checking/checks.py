@@ -1,4 +1,4 @@
-"""The list of all checks of a plan. Each check is a function that takes the plan and yields its mistakes.
+"""Lists all validations of a test plan, and has the short ones. Each takes the plan and yields its mistakes.
 
 The short checks are here, too. They refuse mistakes in zones and storage, the parts of a plan that are about messages
 if its workload sends none, and a fault that waits for an election or a lagging replica which nothing can cause.

@@ -1,4 +1,4 @@
-"""What an assessment, a search and `save_cpu` change in a plan, so that its nodes need less CPU time."""
+"""Changes a test plan so that its nodes and clients need less CPU, for `lab assess`, `lab search` and `save_cpu`."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,5 +1,7 @@
-"""Checks that a run measures what `[judge]` demands of it. A demand that nothing measures would leave every run
-unknown, or would be passed over."""
+"""Rejects a test plan whose pass conditions ([judge]) need something that its run would not measure.
+
+Such a condition would leave every verdict unknown, or would be passed over.
+"""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""Checks that the steps deploy of a plan fit its consumers, groups and labels."""
+"""Validates a test plan's ``deploy:`` actions, which stop, add or restart consumers, against its consumer groups."""
 
 import contextlib
 from collections.abc import Iterable, Mapping

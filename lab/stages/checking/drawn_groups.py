@@ -1,4 +1,4 @@
-"""Warns of overlapping faults that seem to be meant for one group, although each draws its group by itself."""
+"""Warns of overlapping faults that seem meant for one replica group, although each picks its group at random."""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,8 @@
-"""Keeps the promise by which an experiment is judged equal to that of its nodes.
+"""Rejects a rolling restart of a background cluster that would weaken the guarantees by which the run is judged.
 
-A run is judged by the weakest promise of the settings in its plan, those of its rolls included. That is fixed when the
-cluster starts, and an experiment neither plays these rolls nor announces its own.
+A run is judged by the weakest guarantee of the settings in its plan, those of its rolling restarts included. That is
+fixed when the cluster starts, and a user who injects faults by hand or from Python neither runs these restarts nor
+announces others.
 """
 
 from collections.abc import Sequence

@@ -1,5 +1,7 @@
-"""Checks of the keys for adaptive faults, of the names of situations, and of the keys with which their episodes are
-written out. Every plan gets these checks; `adaptive` has those that only adaptive plans get.
+"""Validates the keys of a test plan that `lab search` uses: faults chosen during the run, and named fault scenarios.
+
+It also validates the keys with which such faults are written out for a replay. Every plan gets these checks; `adaptive`
+has those that only plans with faults chosen during the run get.
 """
 
 from collections.abc import Iterator

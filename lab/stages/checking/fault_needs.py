@@ -1,4 +1,7 @@
-"""Gives a plan what its faults need, where there is only one way to do so and the plan does not say otherwise."""
+"""Adds to a test plan what its faults need, such as a second network link for ``unplug``, unless it says otherwise.
+
+It does so only where there is just one way.
+"""
 
 import contextlib
 from string import ascii_lowercase

@@ -1,4 +1,4 @@
-"""Checks of faults: unknown words, targets that the cluster does not have, and faults for which there is no time."""
+"""Validates a test plan's faults: finds unknown names, nodes that the cluster lacks, and faults that get no time."""
 
 import re
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Checks whether this machine has the abilities that a plan's faults need."""
+"""Rejects a test plan if this machine lacks a kernel feature, a tool or a privilege that its faults need."""
 
 from lab.errors import MachineError
 from lab.hosts.privileges import remedies

@@ -1,4 +1,4 @@
-"""Lays command-line options over the tables of a plan: an option overrides the plan's key of the same name."""
+"""Applies the options of `lab run` to a test plan's parsed TOML: an option overrides the key of the same name."""
 
 import os
 from collections.abc import Mapping, Sequence

@@ -1,6 +1,7 @@
-"""Finds before the start of a planned run which gates its load is too slow for.
+"""Finds before a run whether its load is too slow to reach the minimum numbers of sends that a verdict needs.
 
-A run waits for a gate only up to a limit, and never moves or lengthens a fault whose times the plan gives.
+A run waits for such a minimum ("gate") only up to a limit, and never moves or lengthens a fault whose times the plan
+gives.
 """
 
 import math

@@ -1,4 +1,7 @@
-"""Applies a remedy to a plan, first its topology and then its settings, and lists the changes that a plan lacks."""
+"""Applies a recommended fix (other topology, then other settings) to a test plan, and lists the changes that it lacks.
+
+The fix has the form of a `Remedy`.
+"""
 
 from collections.abc import Mapping
 from typing import Any

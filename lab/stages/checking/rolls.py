@@ -1,4 +1,4 @@
-"""Checks the versions and settings that rolls give to the nodes, in the same way as those that the nodes begin with."""
+"""Validates the versions and settings that a plan's rolling restarts give to the nodes, like those at the start."""
 
 from collections.abc import Iterator
 from itertools import chain, pairwise

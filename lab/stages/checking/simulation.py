@@ -1,4 +1,4 @@
-"""What a simulated run cannot do. It is refused before the start, so that no verdict seems to cover it."""
+"""Rejects a simulated test plan that needs what only real servers can do, so that no verdict seems to cover it."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final

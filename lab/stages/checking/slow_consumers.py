@@ -1,4 +1,4 @@
-"""The pace of consumers that must leave a backlog.
+"""Computes how slow a test's consumers must be to leave a backlog in the queue.
 
 Where consuming removes a message, consumers that keep up leave the queue empty, and it loses nothing even with its only
 disk.

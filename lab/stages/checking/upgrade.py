@@ -1,4 +1,4 @@
-"""The faults with which `--upgrade-to` tries an upgrade: a roll forward, a failover, and a roll back.
+"""Builds the faults for `--upgrade-to`: a rolling upgrade, a failover, and a rolling downgrade.
 
 The failover lets the new version write what it writes only then, such as its configuration. The leader ends in order,
 so that settings which may lose messages in a crash do not decide the answer.

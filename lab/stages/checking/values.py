@@ -1,4 +1,4 @@
-"""Checks of single values: unknown words, names that brokers refuse, times and limits."""
+"""Validates single values of a test plan: unknown keywords, names that brokers refuse, times and limits."""
 
 import math
 import re

@@ -1,4 +1,7 @@
-"""All client workers of a run, as the drain uses them (``lab.stages.draining.drain_protocols.Clients``)."""
+"""Sends the commands of a run's final read to all client processes, and combines their responses.
+
+Implements ``lab.stages.draining.drain_protocols.Clients``.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,8 @@
-"""The drain phase: the rules D1 to D10, which make loss decidable (`DrainRule`), for the surviving configuration.
+"""The steps of a run's final read: stop the load, heal, wait for the replicas, and read each queue up to an end marker.
 
-Only nodes that the plan destroyed or removed are excluded, and each of them is listed by name. Each rule records a
-``drain-step`` event that says whether it was kept.
+Only after these steps does a missing message prove a loss. `DrainRule` describes them as D1 to D10. Only nodes that the
+plan destroyed or removed are excluded, and each of them is listed by name. Each step records a ``drain-step`` event
+that says whether it succeeded.
 """
 
 import asyncio

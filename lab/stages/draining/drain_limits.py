@@ -1,4 +1,4 @@
-"""The time limits of the drain: the plan's, extended for a slow system, or shortened for a run that has failed."""
+"""Computes the time limits of a run's final read: the plan's, longer for a slow broker, shorter for a failed run."""
 
 import math
 from typing import Final

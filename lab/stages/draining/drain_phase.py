@@ -1,5 +1,6 @@
-"""The third phase of a run: heals all faults, reads every message back, and records the evidence that is left on the
-nodes. `lab.stages.draining.drain` has the rules of the reading.
+"""The third phase of a run: heals all faults, reads every message back, and records the evidence left on the nodes.
+
+`lab.stages.draining.drain` has the steps of the reading.
 """
 
 import asyncio

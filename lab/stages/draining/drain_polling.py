@@ -1,4 +1,4 @@
-"""Polls the cluster during the drain until its groups are Ready (rule D4), and records the result."""
+"""Before the final read, polls the nodes until each replica group has one leader and equal replicas, and records it."""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What the rules of the drain (`lab.stages.draining.drain`) need of the cluster, the clients and the recording."""
+"""The interfaces that a run's final read (`drain`) needs of the cluster, the clients and the recording."""
 
 from collections.abc import Collection, Mapping, Sequence
 from typing import Protocol

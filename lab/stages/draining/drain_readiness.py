@@ -1,4 +1,4 @@
-"""Decides from the polls of the drain when the wait for Ready groups (rule D4) is over. Pure.
+"""Decides from the nodes' status polls when to stop waiting for the replicas to catch up before the final read. Pure.
 
 All times are seconds of the monotonic clock.
 """

@@ -1,4 +1,4 @@
-"""The cluster under test as the drain uses it (`DrainedCluster`): heal faults, restart nodes, dump replicas."""
+"""Gives the final read its operations on the cluster (`DrainedCluster`): heal faults, restart nodes, dump replicas."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence

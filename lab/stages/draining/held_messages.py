@@ -1,4 +1,4 @@
-"""Follows the messages that leaders still hold back in the drain: delayed ones, and those of open transactions."""
+"""Tracks the messages that brokers still withhold at the final read: delayed ones, and those of open transactions."""
 
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final

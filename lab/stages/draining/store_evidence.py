@@ -1,4 +1,4 @@
-"""Finds out whether the messages of a run lie in the nodes' stores, the only folders that faults of disks reach.
+"""Verifies that a broker really keeps the run's messages in its data folder, the only one that disk faults reach.
 
 The proof of such a fault shows only that the lab's own files there were hit. So the lab looks for the run's messages in
 each store. If they are in none, as when a system compresses them, it looks for them in the other files of the brokers.

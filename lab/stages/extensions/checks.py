@@ -1,4 +1,4 @@
-"""Turns users' files into checks that `checkers.judging.judgement.judge` can run."""
+"""Turns the Python files with a user's own history checks (--checker) into checks that the checkers can run."""
 
 import contextlib
 import sys

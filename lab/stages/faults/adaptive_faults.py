@@ -1,8 +1,8 @@
-"""Carries out adaptive faults: one episode after the other, each drawn when the cluster is ready for it.
+"""Runs the random faults of `lab search`: one short sequence after the other, each chosen when the cluster is ready.
 
-Drawing ends at the time limit, or if the cluster does not recover although all is healed: further faults would hide
-that. Promotions and changes of members follow the faults. A plan that names situations gets their episodes instead.
-What was injected is returned as an ordinary plan.
+That ends at the time limit, or if the cluster does not recover although all is healed: further faults would hide that.
+Promotions and changes of members follow the faults. A plan that names scripted fault scenarios gets those instead. What
+was injected is returned as an ordinary plan.
 """
 
 from collections.abc import Callable, Mapping, Sequence

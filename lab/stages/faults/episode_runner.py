@@ -1,4 +1,4 @@
-"""Injects and heals the faults of the episodes that `adaptive_faults` draws, and notes them for a replay."""
+"""Injects and heals one short sequence of related faults that `lab search` has chosen, and notes it for a replay."""
 
 import asyncio
 import contextlib

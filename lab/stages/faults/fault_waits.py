@@ -1,4 +1,7 @@
-"""The waits that the scheduler of faults leaves to others: for the cluster, and for what a verdict needs."""
+"""The interfaces through which the fault scheduler waits: for the cluster to react, and for enough acknowledged sends.
+
+`lab.stages.loading` implements them.
+"""
 
 from collections.abc import Mapping
 from typing import Protocol

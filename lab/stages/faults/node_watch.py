@@ -1,5 +1,7 @@
-"""Watches the nodes of any system for the moment that a fault waits for: their answers through the contract, and their
-log files. Implements `nemesis.world.Watch`."""
+"""Watches the nodes' status and log files for the event that a fault with ``when=`` waits for, with any broker.
+
+Implements `nemesis.world.Watch`.
+"""
 
 import asyncio
 from collections.abc import Callable, Collection, Sequence

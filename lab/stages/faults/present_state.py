@@ -1,6 +1,6 @@
-"""What adaptive faults know of the running cluster: who leads, which nodes faults hold, and whether replicas are level.
+"""Tracks who leads, which nodes are under a fault and whether replicas lag, so `lab search` can choose its next fault.
 
-All of it follows from the answers that the status polls get anyway.
+All of it follows from the responses that the status polls get anyway.
 """
 
 from collections.abc import Collection, Iterable

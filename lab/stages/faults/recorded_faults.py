@@ -1,4 +1,4 @@
-"""The faults of a stored run: what a replay takes from them, and how its own faults differ."""
+"""Reads the faults of a stored run, so that `lab replay` can repeat their random choices and report what differed."""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Connects users' own faults to the hosts of a real cluster."""
+"""Runs the faults that users have written as Python files against the hosts of a real cluster."""
 
 import asyncio
 import itertools

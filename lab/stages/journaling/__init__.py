@@ -1,1 +1,1 @@
-"""What the lab itself writes into the folder of a run."""
+"""Records what the lab itself, and not a client, adds to a run's history: its header, phases and machine state."""

@@ -1,5 +1,7 @@
-"""The events that the lab itself writes to the history: phases, drain steps, exits, samples, log patterns, final
-states."""
+"""Writes the history's entries that come from the lab and not from clients.
+
+They are the phases, the steps of the final read, node exits, samples, matched log lines and final states.
+"""
 
 import json
 import math

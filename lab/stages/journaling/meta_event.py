@@ -1,4 +1,4 @@
-"""The first event of a history: what the run is, what its groups guarantee, and what checkers may expect of it."""
+"""Builds the header of a run's history: what was run, what the broker guarantees, and what checkers may expect."""
 
 import dataclasses
 from collections.abc import Iterator, Mapping

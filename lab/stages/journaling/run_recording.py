@@ -1,4 +1,4 @@
-"""The lab's part of a run's recording, which all phases of the run share."""
+"""Sets up the recording that all phases of a run share: its id, the lab's event log, and copies of the user's files."""
 
 import contextlib
 import hashlib

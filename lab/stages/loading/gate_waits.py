@@ -1,7 +1,7 @@
-"""Waits for the sends that the gates of a verdict need: before, during and after the faults.
+"""Prolongs the load until a run has enough acknowledged sends for a verdict: before, during and after the faults.
 
-Planned runs and experiments use the same waits. They only add load. The checks judge the history without them, so a
-wait that runs out leaves the run unknown.
+Such a minimum is a "gate". Runs of a plan and runs directed from Python use the same waits. They only add load. The
+checks judge the history without them, so a wait that runs out leaves the verdict unknown.
 """
 
 from collections import Counter

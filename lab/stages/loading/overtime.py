@@ -1,7 +1,7 @@
-"""Lets the load go on after a late healing, until it has twice the acknowledgements that a verdict needs.
+"""Lets the load go on after a fault that ended late, until it has twice the acknowledgements that a verdict needs.
 
-A plan cannot know how long the server of a system file takes to start: a JVM needs between 3 and 30 seconds. Nor can it
-know when faults end that wait for each other. `gate_waits` has the waits for the gates themselves, in every run.
+A plan cannot know how long a user's own server takes to start: a JVM needs between 3 and 30 seconds. Nor can it know
+when faults end that wait for each other. `gate_waits` has the waits for the minimum itself, in every run.
 """
 
 from collections.abc import Callable, Mapping

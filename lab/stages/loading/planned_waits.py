@@ -1,4 +1,4 @@
-"""Decides when a planned run waits, and moves its drawn faults and its time limit by the time of these waits.
+"""Decides when a run waits for the cluster or for more sends, and shifts its random faults and its end by that time.
 
 A time or a length that the plan gives a fault is a part of the question, and stays. A run that lacks nothing waits for
 nothing, and follows its schedule.

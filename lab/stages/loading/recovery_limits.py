@@ -1,4 +1,7 @@
-"""Decides for how long the lab waits for a healed group, so that load and drain do not both wait for one that hangs."""
+"""Decides how long the lab waits for a replica group to recover after its faults.
+
+The load and the final read share this time, so that they do not both wait for a group that hangs.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterable

@@ -1,7 +1,7 @@
-"""Watches the answers to the sends during the load.
+"""Watches the results of sends during the load: counts them for faults, and notices reused offsets and refusals.
 
-Follows the sends of the load in the workers' journals. Their reports of progress come too late for a fault that
-waits for a few sends.
+It follows the client processes' event logs, since their progress reports come too late for a fault that waits for a few
+sends.
 """
 
 from array import array

@@ -1,7 +1,4 @@
-"""Tells from the counts of client workers whether the service has come back.
-
-Tells for how long the counts that client workers report have kept growing, or have stayed the same.
-"""
+"""Tells whether a cluster serves again after a fault, by how long the clients' counts have grown or stood still."""
 
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -1,4 +1,4 @@
-"""Lets the load age the stores before the first fault, as the table [aging] of a plan says.
+"""Lets the load fill the brokers' stores before the first fault, such as until a log has rolled ([aging] in a plan).
 
 A new store has one file and no checkpoint, so a restart takes other paths through the recovery than in production.
 """

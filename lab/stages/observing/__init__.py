@@ -1,1 +1,1 @@
-"""What the lab watches from the beginning of the load to the end of the drain."""
+"""Watches the cluster from the start of the load to the end of the final read: status, settings, topics and alerts."""

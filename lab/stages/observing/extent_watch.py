@@ -1,4 +1,4 @@
-"""Records what the load's topic holds while a limit or a command may remove messages from it.
+"""Samples the topic's offset range during a run in which retention or an admin command may remove messages.
 
 The final read shows only that a message is gone. These readings show when it went, and so whether the limit or the
 command has removed it, or something else.

@@ -1,4 +1,4 @@
-"""What watches the cluster from the beginning of the load to the end of the drain."""
+"""Starts and stops what watches the cluster during a run: the status polls, and the plan's monitoring program."""
 
 from lab.plan.topology import NAMESRV_PORT
 from lab.show import Show

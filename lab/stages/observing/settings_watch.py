@@ -1,4 +1,4 @@
-"""Reads the brokers' settings again after an operator's command, which may have weakened what they promise."""
+"""Reads the brokers' settings again after an admin command, and records it if their guarantees have changed."""
 
 import asyncio
 from collections.abc import Callable, Mapping

@@ -1,4 +1,4 @@
-"""Restarts of nodes as an operator makes them. Implements the nemesis's `Restarts` through the contract."""
+"""Restarts a node for a rolling restart or upgrade, through the broker's driver. Implements `Restarts`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Chooses the requests of the step alter, and sends them to the leaders."""
+"""Chooses the topic changes that the action ``alter`` makes during a run, and sends them to the leaders."""
 
 import asyncio
 from collections import defaultdict

@@ -1,4 +1,4 @@
-"""What an acknowledgement guarantees at present; faults and operators change this while clients send."""
+"""Tracks what an acknowledgement guarantees at present, since faults and operators change that while clients send."""
 
 from collections.abc import Callable, Mapping
 

@@ -1,4 +1,4 @@
-"""What a run stands on when its hosts are network namespaces of this machine (see `lab.infrastructure`)."""
+"""Assembles real hosts (network namespaces), processes, network and disks into the `lab.infrastructure` of one run."""
 
 import asyncio
 import contextlib

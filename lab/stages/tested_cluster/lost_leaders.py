@@ -1,4 +1,4 @@
-"""Recognizes a group that cannot get a leader by itself any more, so that the lab does not wait for one."""
+"""Recognizes a replica group that has lost too many nodes to get a leader, so that the lab does not wait for one."""
 
 from checkers.declarations.claims import Claims
 from checkers.facts.leaders.lost_leaders import LostLeader, Obstacle

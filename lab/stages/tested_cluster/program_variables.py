@@ -1,4 +1,4 @@
-"""The variables by which programs on the lab's hosts find the cluster: users' programs, and operators' commands."""
+"""Builds the environment variables that give the cluster's addresses and logins to users' applications and commands."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass

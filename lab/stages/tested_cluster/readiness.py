@@ -1,4 +1,4 @@
-"""When a group is *Ready* (rule D4 of the drain, and the end of the cluster's start): one leader, equal replicas. Pure.
+"""Decides whether a replica group is ready, at the start and before the final read: one leader, equal replicas. Pure.
 
 Replicas are compared in everything that their system reports: term, leader, end of the log, commit position and
 membership. How much each of them holds (`View.amount`) is no part of this, since its unit is not known.

@@ -1,5 +1,7 @@
-"""The protocol `RunningCluster`: what the code that polls roles or restarts nodes needs of a `TestCluster`. With it,
-that code does not import the cluster, and tests can pass a fake."""
+"""The part of the cluster under test that the code which polls roles or restarts nodes needs, as a Protocol.
+
+With it, that code does not import `TestCluster`, and tests can pass a fake.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol

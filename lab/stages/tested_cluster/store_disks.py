@@ -1,5 +1,4 @@
-"""The nodes' stores, each on a disk of its own that can lose its power; at the end they are copied to the run's
-folder."""
+"""Gives each node's data folder a disk of its own that can lose power, and copies it to the run's folder at the end."""
 
 import logging
 import shutil
