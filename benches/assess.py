@@ -1,4 +1,4 @@
-"""Measures a whole `lab assess` with the vendors' settings, and compares its table with that of `--jobs 1`."""
+"""Times a whole `lab assess` with the vendors' settings, and compares its results with those of `--jobs 1`."""
 
 import json
 import subprocess

@@ -1,4 +1,4 @@
-"""Measures a broker with many open transactions, unacknowledged deliveries, filtered messages and finished timers.
+"""Measures our broker with many open transactions, unacknowledged deliveries, filtered messages and finished timers.
 
 Each job runs at two sizes, of which the second is ten times the first. CPU time is that of the broker; wall time
 includes the client, and means something only on a quiet machine.

@@ -1,4 +1,4 @@
-"""Writes the inputs of the benchmark `against`: users' configuration files, histories, logs and plans of any size.
+"""Generates inputs of any size for `python -m benches against`: configuration files, histories, logs and plans.
 
 Each function takes the path to write and a size, and writes the same input every time.
 """

@@ -1,4 +1,4 @@
-"""The rows of the benchmark `against`: what a user types for each feature, and the inputs that these commands name."""
+"""The shell commands that `python -m benches against` times for each feature, and the inputs that they name."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Generates valid histories of any length as columns.
+"""Generates linearizable histories of queues, logs and registers, as arrays, to benchmark the linearizability checker.
 
 The clients are closed-loop and pause between operations as long as an operation takes, so that about half of them are
 inside one. Half of the operations with unknown outcome take effect, with a delay. Values are unique 60-bit ids. Only

@@ -1,4 +1,4 @@
-"""Measures costs at 1, 3 and 10 times the usual size, to show that none grows faster than its job.
+"""Benchmarks the lab and its nodes at 1, 3 and 10 times the usual size, to show that no cost grows faster than its job.
 
 All figures are CPU time or counts, so that other work on the machine changes them little.
 """

@@ -1,4 +1,4 @@
-"""Measures histories in the formats of other test harnesses, and compares the times with those of other checkers."""
+"""Times the checking of histories in other test harnesses' formats, such as EDN, and compares with other checkers."""
 
 import subprocess
 from collections.abc import Iterator, Sequence

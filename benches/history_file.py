@@ -1,4 +1,4 @@
-"""Writes generated columns as compressed JSON lines, in the format in which a test harness records a history."""
+"""Writes a generated benchmark history as compressed JSON lines, in the format in which a test harness records one."""
 
 from compression import zstd
 from pathlib import Path

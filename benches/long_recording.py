@@ -1,5 +1,7 @@
-"""Merges and judges a generated recording of one long queue with one lost message, and one of a tenth of its size:
-`python -m benches long-recording [MESSAGES]`."""
+"""Measures the time and memory for merging and checking a very long run: `python -m benches long-recording [MESSAGES]`.
+
+The run is generated, and has one queue with one lost message. One of a tenth of its size is measured, too.
+"""
 
 import asyncio
 import multiprocessing

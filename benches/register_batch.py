@@ -1,4 +1,4 @@
-"""Checks many short register histories with one call, which saves the overhead of single calls."""
+"""Checks many short register histories for linearizability in one call, so that a benchmark omits call overhead."""
 
 from typing import Any
 

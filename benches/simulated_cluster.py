@@ -1,4 +1,4 @@
-"""A simulated cluster whose brokers answer the requests of `lab monitor` as real ones do. Tests use it, too."""
+"""A fake RocketMQ cluster whose brokers answer `lab monitor` as real ones do, for benchmarks and tests."""
 
 import time
 from collections.abc import Mapping

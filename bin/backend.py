@@ -1,4 +1,4 @@
-"""Builds the package for pip and other installers: setuptools does, with mypy where that has something to compile."""
+"""The build backend for pip and other installers: setuptools, plus mypy as a requirement if mypyc is to compile."""
 
 import re
 import tomllib

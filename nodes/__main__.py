@@ -1,4 +1,7 @@
-"""`python -m nodes namesrv|broker|proxy -c FILE [--log FILE] [--name NAME] [--set key=value]...`"""
+"""Starts one server of brokerlab's own RocketMQ-compatible cluster from the command line.
+
+`python -m nodes namesrv|broker|proxy -c FILE [--log FILE] [--name NAME] [--set key=value]...`
+"""
 
 import sys
 from argparse import ArgumentParser, ArgumentTypeError

@@ -1,4 +1,4 @@
-"""What our broker and proxy accept, or do sooner, than those of Apache RocketMQ 5.3.3.
+"""Lists and logs what brokerlab's own broker and proxy accept, or do sooner, than those of Apache RocketMQ 5.3.3.
 
 A test that relies on one of these passes here and fails in production. So a node logs a warning when a client meets
 one, and with strictCompatibility=true it does what Apache's does.

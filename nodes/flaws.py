@@ -1,4 +1,4 @@
-"""Planted flaws: defects that a test switches on to prove that a checker, a proof or a test would notice them.
+"""The deliberate bugs that a test can switch on in brokerlab's own broker, to prove that the checks notice them.
 
 Each flaw is one line of node code and is off unless the configuration key `flaws` names it. A node that runs with flaws
 reports them in its log at start and in its status.

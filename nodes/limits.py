@@ -1,5 +1,7 @@
-"""The limits of the nodes. When one is exceeded, the peer gets an error or the log a reason; nothing is lost
-silently."""
+"""Constants: the limits of brokerlab's own RocketMQ-compatible servers and clients.
+
+When one is exceeded, the peer gets an error or the log a reason; nothing is lost silently.
+"""
 
 __all__ = [
     "CONNECTIONS_MAX",

@@ -1,4 +1,6 @@
-"""Writes the list of the keys that Compose, Kubernetes and the brokers' operators have, from their own schemas.
+"""Extracts the valid keys of Compose files, Kubernetes manifests and operators' resources from their schemas.
+
+`lab audit` uses the resulting list.
 
     python -m tools.deployment_keys compose-spec.json _definitions.json CRD.yaml ...
 

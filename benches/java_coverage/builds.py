@@ -1,4 +1,4 @@
-"""A copy of a release whose servers record the code that they execute."""
+"""Makes a copy of a RocketMQ or Kafka release whose jars JaCoCo has instrumented, and collects its coverage."""
 
 import shutil
 from dataclasses import dataclass

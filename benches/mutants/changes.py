@@ -1,4 +1,4 @@
-"""The one-line changes that can be made to a source file."""
+"""Generates the mutants for `make mutants`: the one-line changes that can be made to a source file."""
 
 import ast
 import copy

@@ -1,4 +1,4 @@
-"""A draw of mutants, as a plugin of pytest that takes the place of its loop over the tests."""
+"""The pytest plugin of `make mutants`: in place of the usual test loop, it tests a random sample of mutants."""
 
 import random
 import zlib

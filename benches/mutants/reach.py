@@ -1,4 +1,4 @@
-"""Measures which statements each test reaches, and keeps the result for later calls.
+"""Measures which statements each test executes, and stores that, so that `make mutants` can choose a mutant's tests.
 
 Each statement sets a byte in shared memory. Unlike the tracer of coverage.py, this does not slow down the code of
 other files, in which simulations spend most of their time.

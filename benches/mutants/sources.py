@@ -1,4 +1,7 @@
-"""The source files that decide verdicts, and how a changed syntax tree takes effect in the running process."""
+"""Loads the source files that `make mutants` mutates, and swaps a mutated function into the running process.
+
+They are the files that decide verdicts.
+"""
 
 import ast
 import gc

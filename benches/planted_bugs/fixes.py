@@ -1,4 +1,7 @@
-"""Runs the plan of each defect with a tried fix: on the release until it shows, and then on a build with that fix."""
+"""Tests proposed fixes of known broker defects: runs each defect's plan on the release, then on a build with the fix.
+
+The plan runs on the release until the defect shows.
+"""
 
 import shlex
 from collections.abc import Sequence

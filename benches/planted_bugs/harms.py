@@ -1,4 +1,4 @@
-"""Decides from the typed values of a run whether it shows the harm of a certain bug."""
+"""Decides whether a run of `make bench-search` has exposed a given bug, from its violations or identified defects."""
 
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Runs `lab search` on a subject until a run shows its harm, and stores the score of each search.
+"""Runs `lab search` on a server with a planted bug until a run exposes the bug, and stores how long that took.
 
 `lab search` stores each run as it ends, and continues after an interruption. The score follows from those runs alone.
 """

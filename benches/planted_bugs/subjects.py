@@ -1,4 +1,4 @@
-"""The servers that are searched, with the settings that the search is told and the harm that it must show."""
+"""Lists the buggy servers of `make bench-search`, each with its settings and the violation that a search must find."""
 
 from dataclasses import dataclass
 from enum import Enum

@@ -1,4 +1,4 @@
-"""Renders the scores of the searches as Markdown."""
+"""Renders the results of `make bench-search` as Markdown: which bugs were found, and how soon."""
 
 import math
 import statistics

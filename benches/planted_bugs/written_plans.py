@@ -1,4 +1,4 @@
-"""Runs the written plans, which prove that each subject can show its harm, and that its control does not."""
+"""Runs a fixed test plan for each bug of `make bench-search`: it must fail with the bug, and pass without it."""
 
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,1 +1,4 @@
-"""Measures how often a result quotes the log line that decides a harm, on the runs in `tests/inputs/recorded-harms`."""
+"""Measures how often a failed run's report quotes the server log line that explains the failure.
+
+The labelled runs are in `tests/inputs/recorded-harms`.
+"""

@@ -1,4 +1,4 @@
-"""The command line of `python -m benches.quotations`."""
+"""The command line of `python -m benches.quotations`, which rates the server log lines that reports quote."""
 
 import tempfile
 from collections import Counter

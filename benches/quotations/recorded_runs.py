@@ -1,4 +1,4 @@
-"""Stores real runs with shortened logs, and reads them with their labels."""
+"""Stores failed runs with shortened logs, and reads them with labels that name the log lines which explain them."""
 
 import io
 import re

@@ -1,4 +1,7 @@
-"""Judges a recorded run as if the catalogue of defects were empty, and rates the lines on its first screen."""
+"""Rates the server log lines that the summary of a stored run quotes, against that run's labels.
+
+The run is judged as if the catalogue of known defects were empty.
+"""
 
 import re
 from enum import StrEnum

@@ -1,4 +1,4 @@
-"""Adds the lines of valid runs to those that results do not quote."""
+"""Learns from valid runs which server log lines are normal, so that reports of failures do not quote them."""
 
 import json
 from pathlib import Path

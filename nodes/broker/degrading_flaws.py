@@ -1,4 +1,4 @@
-"""Planted flaws that make a broker leak resources or answer ever more slowly (nodes.flaws)."""
+"""Deliberate bugs, off by default, that make a broker leak resources or slow down, to test the checks (nodes.flaws)."""
 
 import asyncio
 import os

@@ -1,1 +1,1 @@
-"""Producer, consumers and administration for RocketMQ's protocol."""
+"""An asyncio client for RocketMQ's remoting protocol: producer, consumers and administration."""

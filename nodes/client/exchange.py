@@ -1,4 +1,7 @@
-"""Calls to brokers. A call ends with an answer, an error or its deadline, or when its broker group has a new master."""
+"""Tracks a RocketMQ client's outstanding calls to brokers.
+
+A call ends with a response, an error or its deadline, or when its broker group has a new master.
+"""
 
 import asyncio
 from collections.abc import Callable

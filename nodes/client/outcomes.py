@@ -1,4 +1,4 @@
-"""The table that says what an answer, or the lack of one, proves about a write.
+"""Maps a RocketMQ response code, or a missing response, to the outcome of a write in Jepsen's terms: ok, fail or info.
 
 `ok`: it took effect; `fail`: it certainly did not and never will; `info`: either is possible. `fail` claims that the
 write is impossible, so each such row names the check that fails before the message could reach the broker's log.

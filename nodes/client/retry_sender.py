@@ -1,4 +1,6 @@
-"""Sends messages back to be delivered again: with request 36, or to the retry topic if that request fails.
+"""Sends messages that a consumer failed on back to the broker for redelivery, or else to the retry topic.
+
+The first way is request 36, CONSUMER_SEND_MSG_BACK.
 
 Sources: RocketMQ classes DefaultMQPushConsumerImpl.sendMessageBack and ConsumeMessageConcurrentlyService.
 """

@@ -1,4 +1,4 @@
-"""Ends and prolongs deliveries: acknowledges a message, changes its invisible time, or makes it a dead letter.
+"""Serves a gRPC consumer's calls about a received message: acknowledge, change its invisible time, or dead-letter it.
 
 A push consumer names no invisible time. The proxy renews it until the consumer has decided or is gone, and translates
 the handle that the consumer has into the newest one. This is all that is lost with a proxy: the messages then come

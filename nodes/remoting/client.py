@@ -1,4 +1,4 @@
-"""The client side of remoting: one connection to each address, opened on demand and shared by all calls."""
+"""The client side of RocketMQ's remoting protocol: one connection to each address, opened on demand and shared."""
 
 import asyncio
 import os

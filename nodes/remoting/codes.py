@@ -1,4 +1,4 @@
-"""Request and response codes.
+"""The request and response codes of RocketMQ's remoting protocol.
 
 The numbers are those of RocketMQ (RequestCode, ResponseCode, RemotingSysResponseCode of 4.9.8 and 5.3). The names of
 codes that this project does not serve are listed too, so that refusals and traces can be read. Codes from 19001 on are

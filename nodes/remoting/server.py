@@ -1,4 +1,4 @@
-"""The server side of remoting: accepts connections and passes each request to one handler."""
+"""The server side of RocketMQ's remoting protocol: accepts connections and passes each request to one handler."""
 
 import asyncio
 import os

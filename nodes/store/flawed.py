@@ -1,5 +1,7 @@
-"""A store with those planted flaws (nodes.flaws) that concern the messages that a leader appends, and the flawed way to
-save a table. They are used only if the configuration names one of these flaws."""
+"""A message store with deliberate bugs, such as swapped appends, to test that the checks notice them (nodes.flaws).
+
+It also has the flawed way to save a metadata table. Both are used only if the configuration names such a flaw.
+"""
 
 from collections.abc import Sequence
 from contextlib import closing

@@ -1,4 +1,4 @@
-"""Small durable tables: topics, groups, consumer and delay offsets.
+"""Saves a broker's small metadata tables as JSON files: topics, consumer groups, consumer and delay offsets.
 
 Each table is one JSON file in the store's `config` folder, which is replaced atomically: the new contents are written
 under another name, synced and renamed, and the folder is synced. After a crash it holds the old or the new contents.

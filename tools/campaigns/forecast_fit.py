@@ -1,4 +1,4 @@
-"""Compares the forecast of `lab audit` with the run of the same event."""
+"""Compares what `lab audit` predicts for a failure scenario with what `lab assess` has measured for it."""
 
 from enum import StrEnum, auto
 

@@ -1,4 +1,4 @@
-"""The tables of the audit's rules."""
+"""Generates the manual's tables of the rules of `lab audit`."""
 
 from collections.abc import Iterator
 from typing import Any, Final

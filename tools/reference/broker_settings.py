@@ -1,4 +1,4 @@
-"""The tables of the modes and the settings that each shipped broker declares."""
+"""Generates the manual's tables of each supported broker's topologies and settings."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""The tables of the checks of a run and of their findings."""
+"""Generates the manual's tables of the checks of a run's history, and of what each can report."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The tables of the client libraries that the audit knows, and of its rules about source code."""
+"""Generates the manual's tables of the client libraries that `lab audit` knows, and of its rules about source code."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The reference of all installed commands, from the same definitions as their `--help`."""
+"""Generates the manual's reference of all installed commands, from the same definitions as their `--help`."""
 
 from argparse import ArgumentParser
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The page of the known defects, and their totals for the README."""
+"""Generates the manual's page of the known defects in brokers, and their totals for the README."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""The page of the drills in each language, from their catalogue and their published results."""
+"""Generates the manual's page of `lab drills` (measured answers on RocketMQ's availability), in each language.
+
+Its sources are their catalogue and their published results.
+"""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The tables of the events of an assessment, and of the values that their rows have in the JSON."""
+"""Generates the manual's tables of the failure scenarios of `lab assess`, and of the values in its JSON output."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The tables of the columns of `lab export`, from the docstrings of its rows."""
+"""Generates the manual's tables of the columns of `lab export`, from the docstrings of its row types."""
 
 from collections.abc import Iterator
 

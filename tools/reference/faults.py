@@ -1,4 +1,4 @@
-"""The tables of the notation for faults: the words that `lab faults` prints, with the proof of each kind."""
+"""Generates the manual's tables of how faults are written, as `lab faults` prints them, and how each is verified."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

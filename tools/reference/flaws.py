@@ -1,4 +1,4 @@
-"""The tables of planted flaws, each with the findings by which `make flaws` must detect it."""
+"""Generates the manual's tables of the deliberate bugs, each with the findings by which `make flaws` must detect it."""
 
 from collections.abc import Iterator, Mapping
 from enum import StrEnum

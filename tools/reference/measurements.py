@@ -1,4 +1,4 @@
-"""The page of the measurements, from the data in docs/measured."""
+"""Generates the manual's page of measured results, from the data in docs/measured."""
 
 from collections.abc import Iterable, Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""The tables of `lab monitor`: the keys of its settings file, its rules, and its metrics."""
+"""Generates the manual's tables of `lab monitor`: the keys of its settings file, its rules, and its metrics."""
 
 import typing
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The tables of what our nodes understand of RocketMQ: requests, settings, and subcommands of mqadmin."""
+"""Generates the manual's tables of what brokerlab's own broker supports of RocketMQ: requests, settings and mqadmin."""
 
 import dataclasses
 import re

@@ -1,4 +1,4 @@
-"""The tables of all keys of a plan, with those of its bounds and gates."""
+"""Generates the manual's tables of all keys of a test plan, including its limits and minimums for the verdict."""
 
 from collections.abc import Iterator
 from typing import Final

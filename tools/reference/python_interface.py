@@ -1,4 +1,4 @@
-"""The reference of the Python interface: which names it has, and in which order."""
+"""Generates the manual's reference of the Python API, and decides which names it has, in which order."""
 
 import inspect
 import pkgutil

@@ -1,4 +1,4 @@
-"""The two tables of the READMEs, from the same data as the page of the measurements."""
+"""Updates the two tables of measured results in the READMEs, from the same data as the manual's page of them."""
 
 import re
 from typing import Final

@@ -1,4 +1,7 @@
-"""The tables of all that a system file defines, gets and returns, from the docstrings and comments of its contract."""
+"""Generates the manual's reference for users' own broker drivers ("system files"), from their interface's docstrings.
+
+It has all that such a file defines, gets and returns, and also uses the comments of the interface.
+"""
 
 import ast
 import inspect

@@ -1,4 +1,4 @@
-"""The tables and sections of the reference, and their Markdown."""
+"""The types for the tables and sections of the manual's generated pages, and their rendering as Markdown."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The tables of the rules by which a run is judged and of the keys of its JSON, from the docstrings of the checkers."""
+"""Generates the manual's tables of the rules of a run's verdict and of its JSON keys, from the checkers' docstrings."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""The tables of the workloads: what each does, on which systems it runs, and the classes for writing one."""
+"""Generates the manual's tables of the workloads: what each does, on which brokers, and the classes for writing one."""
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence

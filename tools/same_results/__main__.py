@@ -1,4 +1,4 @@
-"""The command line: `python -m tools.same_results BASE`."""
+"""`python -m tools.same_results BASE`: lists the results of `lab` commands that differ from those of a commit."""
 
 import json
 import os

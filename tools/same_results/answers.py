@@ -1,4 +1,6 @@
-"""Runs commands of the lab that is on the import path: `python answers.py COMMANDS.json ANSWERS.json`.
+"""Runs a list of `lab` commands for `make same-results`, and saves their output.
+
+`python answers.py COMMANDS.json ANSWERS.json` uses the lab that is on the import path.
 
 It imports nothing of this tool, since the other commit may not have it.
 """

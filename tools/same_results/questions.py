@@ -1,4 +1,4 @@
-"""Finds the commands whose results two commits must share."""
+"""Lists the `lab` commands whose output `make same-results` compares between two commits."""
 
 import shutil
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Requests that RocketMQ does not have: status, change of role, write fence, and the raw log and index of a node.
+"""Handles the requests that this broker has beyond RocketMQ's: status, change of role, write fence, raw log and index.
 
 The lab uses the last two to compare nodes.
 """

@@ -1,4 +1,4 @@
-"""Finds the filters that Apache's RocketMQ reads otherwise than this broker.
+"""Finds consumers' filter expressions that Apache RocketMQ reads differently from this broker.
 
 Sources: the grammar of RocketMQ's module `filter`, and its classes ConstantExpression and FilterAPI.
 """

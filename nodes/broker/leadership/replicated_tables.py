@@ -1,4 +1,6 @@
-"""The broker's tables in DLedger mode: every change is a record in the log and needs a commit to take effect.
+"""Replicates a broker's topics, consumer groups and offsets through the Raft log in DLedger mode.
+
+Every change of these tables is a record in the log, and needs a commit to take effect.
 
 The leader changes topics and consumer groups in its own tables at once, so that a send can follow the creation of its
 topic. If it loses the leadership, changes that were not committed are undone. Consumer offsets and the progress of

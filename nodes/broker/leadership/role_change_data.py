@@ -1,4 +1,7 @@
-"""Preserves data when the role changes: committed offsets, and the log tail that a slave cuts."""
+"""Preserves data when a broker changes between master and slave: consumer offsets, and the log tail that it truncates.
+
+The offsets are those that consumers committed while it was a slave.
+"""
 
 from nodes.broker.metadata.table_recovery import TablesDamaged, keep_copy
 from nodes.broker.runtime.core import BrokerCore

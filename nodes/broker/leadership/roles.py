@@ -1,4 +1,4 @@
-"""What the rest of a broker asks of the part that makes it master or slave.
+"""The interface between a broker and the part that makes it master or slave.
 
 `master_slave_roles.MasterSlaveRoles` follows the configuration and the operator, and `dledger_roles.DledgerRoles` the
 elections of a Raft group.

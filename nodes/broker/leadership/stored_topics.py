@@ -1,4 +1,4 @@
-"""Reconciles the table of topics with the log when a broker becomes master.
+"""Reconciles a broker's list of topics with the messages in its commit log when it becomes master.
 
 Every message must be readable even if the table was lost, and a deleted topic must stay deleted.
 """

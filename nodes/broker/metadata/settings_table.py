@@ -1,4 +1,4 @@
-"""What the tables of topics and of consumer groups share: entries by name, a version, and their recent changes. Pure.
+"""The base class of a broker's topic and consumer group tables: entries by name, a version, and recent changes. Pure.
 
 The file of a table, slaves and name servers each get only the changes since the state that they have. Creating a topic
 therefore costs the same however many there are.

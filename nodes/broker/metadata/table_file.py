@@ -1,4 +1,4 @@
-"""The file of a table of topics or groups, and the journal beside it that takes the changes of a large table.
+"""Saves a broker's topics or consumer groups as a JSON file, with an append-only journal once the file is large.
 
 `NAME.json` has RocketMQ's layout and is replaced atomically. Once it is larger than LARGE_BYTES, a change is appended
 to `NAME.json.journal` instead: one line of a CRC-32 in eight hexadecimal digits, a space, and a `TableChanges` as JSON.

@@ -1,4 +1,4 @@
-"""Reads the file of a table and its journal at a start, and decides what damage in them means.
+"""Loads a broker's saved topics or consumer groups (JSON file and journal) at its start, and handles damage in them.
 
 Nothing is dropped in silence. An unfinished last line and a cut end of a journal are logged, and a copy of the journal
 is kept. A journal that an earlier release has ignored is merged into the table which that release has left. Every other

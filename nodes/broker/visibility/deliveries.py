@@ -1,4 +1,4 @@
-"""The parts of a broker that decide when a stored message reaches consumers, and that work on a master only."""
+"""Starts and stops a master's services that delay or hide messages: delay levels, timers, transactions and POP."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Messages that the broker holds back in an internal queue until something is decided: half and timer messages.
+"""Tracks the half messages and timer messages that a broker keeps in an internal queue until they are decided or due.
 
 A journal says which of them are finished. The copy that consumers get lies before that record in the log, so after a
 crash or a change of master a message may be delivered twice, but none is left out.

@@ -1,4 +1,4 @@
-"""A journal in the commit log, from which every new master rebuilds a state that it keeps in memory.
+"""Keeps the state of transactions, timers or POP as records in the commit log, from which a new master rebuilds it.
 
 Its records are ordinary messages on an internal topic. They are therefore replicated, committed and truncated together
 with the messages that they are about, in both modes of replication, and nodes of earlier releases copy them unread.

@@ -1,4 +1,4 @@
-"""The check-backs that were sent to one producer and have no answer yet. Pure.
+"""Tracks the transaction check-backs that a broker has sent to one producer and that have no answer yet. Pure.
 
 A check-back may wait in a socket, in a proxy or in the producer's own queue, and none of them reports that. Some
 clients also send no answer when they do not know the outcome. But a producer works through its check-backs in order, so

@@ -1,4 +1,4 @@
-"""Addresses of the members of a group: from the membership, the configuration, and what members report. Pure."""
+"""Finds the addresses of a Raft group's members: from the membership, the configuration and their reports. Pure."""
 
 from nodes.replication.dledger.settings import GroupSettings
 from nodes.replication.dledger.wire import VERSION, Hello

@@ -1,4 +1,4 @@
-"""Changes of a group by an operator: members added and removed, leadership transferred. Each waits until it is done."""
+"""Adds or removes a member of a Raft group, or transfers its leadership, and waits until that is done."""
 
 import asyncio
 

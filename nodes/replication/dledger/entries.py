@@ -1,4 +1,4 @@
-"""Whole records of a log as bytes: cut out for a follower, and checked when they arrive. Pure but for the log it reads.
+"""Cuts batches of whole commit-log records for a Raft follower, and verifies such batches when they arrive.
 
 A filler that ends a commit-log file always travels with the record behind it, so that a log ends with a record whatever
 is lost: positions that members agree on are ends of records.

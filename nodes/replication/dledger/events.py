@@ -1,4 +1,4 @@
-"""How the core's events are logged: names for machines, and RocketMQ's own lines where there is one. Pure."""
+"""Turns the events of the Raft algorithm into log entries, with RocketMQ's own wording where it has one. Pure."""
 
 from nodes.replication.raft.ready import Event
 

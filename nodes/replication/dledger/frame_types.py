@@ -1,5 +1,7 @@
-"""What the frames between the members of a group carry. Apart from `wire`, since a module with a struct cannot be
-compiled."""
+"""The types of the frames that the members of a Raft group exchange.
+
+They are apart from `wire`, since mypyc cannot compile a module with a msgspec struct.
+"""
 
 from typing import NamedTuple
 

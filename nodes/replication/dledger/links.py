@@ -1,5 +1,4 @@
-"""Connections between the members of a group: each member connects to every other one and sends on the
-connections that it made itself.
+"""The TCP connections of a Raft group: each member connects to every other one, and sends on those that it opened.
 
 What comes in on an accepted connection is what its dialler says. So either direction can fail by itself, as in a
 network that is cut one way, and an answer never waits behind the other side's records. Messages may be lost: whatever

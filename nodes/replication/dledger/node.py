@@ -1,4 +1,4 @@
-"""One member of a Raft group with its I/O: the pure core decides, this carries out.
+"""Runs one member of a Raft group: carries out on disk and network what the I/O-free Raft algorithm decides.
 
 Records get into the log in two ways only. A leader's broker appends to the store and calls `written`; a follower's
 bytes arrive, are checked and written as the core orders. Before the core hears anything, it is told of what was

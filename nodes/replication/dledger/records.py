@@ -1,4 +1,4 @@
-"""Records that the group itself writes to the log: no-op entries of new terms, memberships, changes of tables. Pure.
+"""Encodes the records that Raft itself adds to the commit log: no-ops of new terms, memberships, metadata changes.
 
 They are ordinary messages on one internal topic that no client can read or write, so a log of a group is a commit log
 like any other. Each lane (a queue of that topic) is read back by itself: recovery finds all terms and memberships by

@@ -1,4 +1,4 @@
-"""Reads a member's state from its disk at start: vote, terms, memberships, a snapshot that was installed in part.
+"""Restores a Raft member's state from its disk at start: vote, terms, memberships, and a partly installed snapshot.
 
 The terms are in the log itself, as no-op entries; so nothing can tear log and terms apart, and a cut of the log cuts
 both.

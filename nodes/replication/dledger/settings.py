@@ -1,4 +1,4 @@
-"""The settings of a group's member, and the error of requests to a group."""
+"""The settings of one member of a Raft (DLedger) group, and the error that a request to the group may raise."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""The small files of a group's member: what it must never forget, and what lies below the begin of its log.
+"""Saves a Raft member's term and vote, and the snapshot metadata of its deleted log, in two small files.
 
 `state.json` holds term and vote and is written before anything that depends on them leaves the node; `head.json` what
 must be known of the part of the log that retention has deleted. Both are replaced atomically, synced, and carry a

@@ -1,4 +1,4 @@
-"""Futures for what happens in a group: a position is committed, or role, term, leader or membership change."""
+"""Lets a broker await events of its Raft group: a commit, or a change of role, term, leader or membership."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""The wire protocol between the members of a group. Pure.
+"""Encodes and decodes the frames that the members of a Raft group exchange over TCP. Pure.
 
 A frame is length (4 bytes, of all that follows), CRC-32 of what follows it (4), kind (1), length of the header (4),
 header, data. The header is the core's message in MessagePack; the data of an Append are the records it carries. The

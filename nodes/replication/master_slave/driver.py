@@ -1,5 +1,4 @@
-"""What a broker imports of replication: the primary, which listens for replicas, and the replica, which connects to
-it."""
+"""Re-exports the two sides of master/slave replication for the broker: `Primary` listens, and `Replica` connects."""
 
 from nodes.replication.master_slave.primary_server import Primary
 from nodes.replication.master_slave.replica_client import Replica

@@ -1,4 +1,4 @@
-"""Named bounds of replication. A peer that passes one is disconnected with a logged reason."""
+"""Constants: the limits of master/slave replication. A peer that exceeds one is disconnected with a logged reason."""
 
 __all__ = [
     "BATCH_MAX",

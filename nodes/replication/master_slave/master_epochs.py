@@ -1,4 +1,4 @@
-"""Which of several masters of a group is in force: the order of their epochs. Pure.
+"""Decides which of several brokers that act as master of a group is the legitimate one, by their epochs. Pure.
 
 The number of an epoch holds two counts: the promotion count in its high bits, and below it how often a master has
 started since that promotion. A promotion takes a promotion count above every one that its store has heard of. A restart

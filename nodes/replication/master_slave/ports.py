@@ -1,4 +1,7 @@
-"""What replication needs from the rest of a broker, as small protocols, and what it tells about itself."""
+"""The interfaces that master/slave replication needs of the broker's log and metadata, and the status that it reports.
+
+"Ports" means interfaces here, not TCP ports.
+"""
 
 from dataclasses import dataclass
 from typing import Protocol

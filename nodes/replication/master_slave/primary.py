@@ -1,4 +1,4 @@
-"""The primary's side of replication: frames and time in, frames out. Pure.
+"""The master's side of master/slave replication, as a state machine without I/O: frames and time in, frames out.
 
 What counts as an acknowledgement is decided here and nowhere else:
 

@@ -1,4 +1,4 @@
-"""What `primary.PrimaryMachine` asks its driver to do."""
+"""The actions, such as send or close, that a master's replication state machine returns to the code that does I/O."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""Progress that consumers make on a replica while they cannot reach the primary. Pure.
+"""Preserves the offsets that consumers commit on a slave while they cannot reach the master. Pure.
 
 The primary's table of consumer offsets replaces the replica's whole, so what was committed here would be undone by a
 primary that comes back (RocketMQ issues 1094, 1440). Therefore each such commit leaves a mark; marks go to the primary,

@@ -1,4 +1,4 @@
-"""The replica's side of replication: frames and time in; frames and changes of the store out. Pure.
+"""The slave's side of master/slave replication, as a state machine without I/O: frames in; frames and log changes out.
 
 The order of the actions is the order in which they must be carried out, each durable where
 `epoch_history` says so. An acknowledgement leaves only through `stored`, after the driver has carried

@@ -1,4 +1,7 @@
-"""What `replica.ReplicaMachine` asks its driver to do."""
+"""The actions, such as append or truncate, that a slave's replication state machine returns to the code that does I/O.
+
+`replica.ReplicaMachine` is that state machine.
+"""
 
 import msgspec
 

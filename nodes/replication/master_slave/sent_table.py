@@ -1,4 +1,7 @@
-"""The state of one table that a primary has sent last, and the frames that bring a replica to it. Pure."""
+"""Tracks the versions of a metadata table, such as the topics, that a master sends, and encodes them for slaves. Pure.
+
+It keeps the state that was sent last, and the frames that bring a slave to it.
+"""
 
 from nodes.replication.master_slave.frame_types import Meta, MetaChanges, TableKind
 from nodes.replication.master_slave.frames import encode

@@ -1,4 +1,4 @@
-"""The state that the leader, follower and election parts of a node share, and its outgoing messages. Pure.
+"""The state that the leader, follower and election parts of a Raft node share, and its outgoing messages. Pure.
 
 Only here are messages held back: while a hard state waits to be saved, no message is sent and no event is logged.
 """

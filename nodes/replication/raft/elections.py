@@ -1,4 +1,4 @@
-"""Campaigns and votes: pre-vote, vote, stickiness, early campaigns after a closed connection. Pure.
+"""Raft's leader election: pre-vote, vote, leader stickiness, and early campaigns after a closed connection. Pure.
 
 Rules (Raft 5.2, 5.4.1; dissertation 3.10, 4.2.3, 6.4, 9.6):
 * nobody's term rises by asking: a campaign begins with pre-votes, granted only by those who would vote;

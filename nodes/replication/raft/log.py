@@ -1,4 +1,4 @@
-"""What the core knows of the log: positions, terms and memberships, never a byte of it. Pure."""
+"""Raft's view of the log: its positions, terms and memberships, without the bytes themselves. Pure."""
 
 from collections.abc import Sequence
 

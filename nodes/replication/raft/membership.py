@@ -1,4 +1,7 @@
-"""Who belongs to the group. A membership is in force as soon as its record is in the log (dissertation 4.1). Pure."""
+"""The voters and learners of a Raft group, and their changes. Pure.
+
+A membership is in force as soon as its record is in the log (dissertation 4.1).
+"""
 
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,4 +1,4 @@
-"""The messages between the nodes of a group, as values. The driver encodes them. Pure.
+"""The types of Raft's messages, such as Vote and Append. The code that does the I/O encodes them. Pure.
 
 `term` is the sender's term (in PreVote and its granted answer the term that the candidate would begin). `sender` and
 `to` are member names. The bytes of an Append travel beside it: the driver attaches them when it sends and hands them to

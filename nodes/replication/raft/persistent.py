@@ -1,4 +1,4 @@
-"""The state that a node keeps on disk beside its log, and what it restores from there at start. Values. Pure."""
+"""The types of the state that a Raft node keeps on disk beside its log, and restores at its start. Pure."""
 
 from dataclasses import dataclass, field
 

@@ -1,4 +1,4 @@
-"""How far a leader is with one follower. Pure."""
+"""A Raft leader's record of how far one follower has replicated the log. Pure."""
 
 from dataclasses import dataclass
 from enum import StrEnum

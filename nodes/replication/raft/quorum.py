@@ -1,4 +1,4 @@
-"""Counting. Pure."""
+"""Raft's quorum arithmetic: the size of a majority, and the highest log position that a majority holds. Pure."""
 
 from collections.abc import Iterable
 

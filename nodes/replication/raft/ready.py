@@ -1,4 +1,4 @@
-"""What the core asks its driver to do. Values. Pure.
+"""`Ready`, the output of the Raft state machine: the messages to send, and the state and log changes to write. Pure.
 
 The contract in one sentence: **everything in `Ready.messages` may be sent at once**, because the core keeps back
 what is not yet durable until the driver says that it is (`Raft.saved`, `Raft.stable`). There is no list of messages

@@ -1,4 +1,4 @@
-"""What can be seen of a node. Values. Pure."""
+"""The types in which a Raft node reports its status, and a leader that of its peers. Pure."""
 
 from dataclasses import dataclass
 

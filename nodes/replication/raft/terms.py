@@ -1,4 +1,4 @@
-"""The term table: who wrote which bytes of the log. Positions are byte offsets; a record is named by its end. Pure.
+"""Maps the byte offsets of a Raft log to the terms that wrote them. A record is named by its end offset. Pure.
 
 A row (term, start) says that the record that begins at `start` is the first of `term`: the no-op entry of the leader of
 that term. Terms and starts strictly increase, so the table grows with elections and not with messages. The term *at* a

@@ -1,4 +1,4 @@
-"""What the vendors' manuals say about losses, by the names of the events that cause them."""
+"""What the vendors' manuals say about message loss in each failure scenario, for the page of `make brokers`."""
 
 from typing import Final
 

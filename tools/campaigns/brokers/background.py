@@ -1,4 +1,4 @@
-"""What a reader must know about each cluster, as Markdown: its settings, their source, and the limits of the test."""
+"""The Markdown notes on each cluster that `make brokers` compares: its settings, their source, the test's limits."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""The clusters that the page compares: each broker in its newest tested version, as shipped and as recommended."""
+"""The clusters that `make brokers` compares: each broker's newest tested version, as shipped and as recommended."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

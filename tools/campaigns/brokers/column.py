@@ -1,4 +1,4 @@
-"""What the page shows of one assessment, and the file that keeps these columns."""
+"""Condenses one result of `lab assess` to a column of the broker comparison (`make brokers`), and stores it."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Renders the assessed clusters and their stalls for the page of the measurements."""
+"""Renders the broker comparison of `make brokers` as Markdown: each cluster's results, and its clients' downtime."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping

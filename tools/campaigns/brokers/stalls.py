@@ -1,5 +1,8 @@
-"""Measures how long clients stall when a leader fails. A stall says something about a broker only on a quiet machine,
-so these runs are apart from those of the verdicts, and have their own file."""
+"""Measures for `make brokers` how long each broker's clients make no progress when a leader fails.
+
+Such a stall says something about a broker only on a quiet machine, so these runs are apart from those of the verdicts,
+and have their own file.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass

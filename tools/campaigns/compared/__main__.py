@@ -1,4 +1,4 @@
-"""`make compared`: runs all cells that have no result yet, and writes the page after every run."""
+"""`make compared`: runs each combination of server, mode, fault and client without a result, and updates the page."""
 
 import sys
 from pathlib import Path

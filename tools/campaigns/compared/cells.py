@@ -1,4 +1,7 @@
-"""Reads the cells of the comparison from plans/compared, and renders the command that runs a single cell."""
+"""Reads from plans/compared which combinations of server, mode, fault and client `make compared` runs.
+
+It also renders the command that runs a single one.
+"""
 
 import shlex
 import tomllib

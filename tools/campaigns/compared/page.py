@@ -1,4 +1,4 @@
-"""Renders the page of the comparison: a table for each mode, and the commands that repeat single cells."""
+"""Renders the page of `make compared`, our broker against Apache's: a table for each mode, and commands to repeat."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""Runs single cells of the comparison and stores their results, so that an interrupted comparison can continue."""
+"""Runs one combination of `make compared` and stores its result, so that an interrupted comparison can continue."""
 
 import json
 import os

@@ -1,4 +1,7 @@
-"""`make forecasts`: draws deployments, runs one event on each, and reports the forecasts that the runs contradict."""
+"""`make forecasts`: runs a failure on random deployments, and reports the predictions of `lab audit` that were wrong.
+
+Each deployment gets one failure scenario.
+"""
 
 import sys
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Draws a deployment by editing the files of a broker's example. All that differs by broker is in `choices/`."""
+"""Generates a random deployment for `make forecasts` by editing a broker's example files, as `choices/` allows."""
 
 import fnmatch
 import random

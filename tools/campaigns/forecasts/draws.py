@@ -1,4 +1,7 @@
-"""Draws a deployment and one of its events from a seed, and takes the event's forecast from the audit. Nothing runs."""
+"""Picks a random deployment and failure scenario for `make forecasts`, and gets the prediction of `lab audit` for it.
+
+Both follow from a seed. Nothing runs.
+"""
 
 import random
 import shlex

@@ -1,4 +1,7 @@
-"""Compares the forecast of each draw with its row, and counts the results. Pure."""
+"""Compares each prediction of `lab audit` with its measured result, and counts the matches for `make forecasts`. Pure.
+
+It also renders the report.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Runs the event of each draw as `lab assess` does. All draws are one batch, which a later call continues."""
+"""Runs the failure scenarios of `make forecasts` as `lab assess` does, in one batch that a later call continues."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Builds an example program in a copy of its folder, so that the clone gets no build output."""
+"""Builds a client library's example program for `make libraries` in a copy of its folder, to keep the clone clean."""
 
 import hashlib
 import shlex

@@ -1,5 +1,7 @@
-"""The libraries of the page, as examples/libraries/measured.toml describes them. The examples are not installed with
-the package, so this needs a clone."""
+"""Reads the client libraries that `make libraries` tests from examples/libraries/measured.toml.
+
+The examples are not installed with the package, so this needs a clone.
+"""
 
 import tomllib
 from dataclasses import dataclass

@@ -1,4 +1,7 @@
-"""What became of the messages of one library with one setting, and the file from which the campaign continues."""
+"""Counts and stores what became of the messages of one client library with one setting, for `make libraries`.
+
+An interrupted call continues from the stored file.
+"""
 
 from collections.abc import Collection, Mapping, Sequence
 from pathlib import Path

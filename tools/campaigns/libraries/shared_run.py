@@ -1,4 +1,4 @@
-"""Runs the programs of several libraries on one cluster through the faults of their plan, with the parts of `lab try`.
+"""Runs several client libraries' example programs on one cluster under faults, as `lab try` does, for `make libraries`.
 
 `lab try` starts consumers first. Here producers begin, which shows where a new consumer group starts to read.
 """

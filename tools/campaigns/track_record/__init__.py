@@ -1,1 +1,1 @@
-"""`make track-record`: runs the plan of every known defect until it shows, and then its control."""
+"""`make track-record`: reproduces every known broker defect, then runs a control that must not show it."""

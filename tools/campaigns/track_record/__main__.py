@@ -1,4 +1,4 @@
-"""The command of `make track-record`."""
+"""The command line of `make track-record`, which reproduces every known broker defect on real servers."""
 
 import sys
 from collections.abc import Sequence
