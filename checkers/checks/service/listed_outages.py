@@ -51,8 +51,8 @@ def distinct_outages(outages: Iterable[Outage], preferred: Collection[Outage] = 
 
 
 def _is_shown_by(outage: Outage, others: Iterable[Outage]) -> bool:
-    """Tell whether other outages of the same fault or groups cover an outage, apart from less than a second. One
-    that began while this group still served does not show that this group failed, too."""
+    """Tell whether other outages of the same fault or groups cover an outage, apart from requests within a second.
+    One that began while this group still served does not show that this group failed, too."""
     begin, end = outage.certain
     related = (
         one
@@ -61,9 +61,8 @@ def _is_shown_by(outage: Outage, others: Iterable[Outage]) -> bool:
         if one.groups == outage.groups or not (outage.timeline.group and outage.began_during(one.certain))
     )
     covers = [one.possible for one in related if one.certain[0] <= end and begin <= one.certain[1]]
-    return bool(covers) and all(
-        until - since < NOTABLE_NS for since, until in subtract_spans(merge_spans(covers), begin, end)
-    )
+    uncovered = subtract_spans(merge_spans(covers), begin, end)
+    return bool(covers) and all(outage.timeline.first_to_last_request_ns(span) < NOTABLE_NS for span in uncovered)
 
 
 def outage_json(facts: Facts, outage: Outage) -> dict[str, Any]:

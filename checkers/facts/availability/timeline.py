@@ -113,6 +113,12 @@ class Timeline:
         """Return when the requests began that did so strictly within a span."""
         return self.asked[np.searchsorted(self.asked, span[0], side="right") : np.searchsorted(self.asked, span[1])]
 
+    def first_to_last_request_ns(self, span: Span) -> int:
+        """Return the length of a span without its beginning and end in which no request was under way."""
+        is_under_way = (self.begin <= span[1]) & (self.end >= span[0])
+        since = max(span[0], int(self.begin[is_under_way].min(initial=span[1])))
+        return max(0, min(span[1], int(self.end[is_under_way].max(initial=since))) - since)
+
     def given_during(self, span: Span) -> int:
         """Count the successes strictly within a span."""
         return len(gap_edges(self.given, span)) - 2

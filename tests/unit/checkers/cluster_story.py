@@ -29,13 +29,13 @@ class ClusterStory(Story):
                 answer = {"role": role, "epoch": {"number": 1}, "max": self.sent, "state": "serving"}
                 self.add("lab", "info", "status", status | (answer if role else {}))
             for group, node in self.serving.items():
-                self._send_to(group, node)
+                self.send_to(group, node)
         return self
 
-    def _send_to(self, group: str, node: str | None) -> None:
+    def send_to(self, group: str, node: str | None, number: int = 0) -> None:
         self.sent += 1
         message = value(f"m{self.sent}")
-        queue = f"t/{group}/0"
+        queue = f"t/{group}/{number}"
         self.add(0, "invoke", "send", message, queue=queue)
         self.now += MS
         if node is None:

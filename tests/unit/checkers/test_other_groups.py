@@ -73,6 +73,26 @@ def test_the_overlapping_outages_of_two_faults_in_two_groups_stay_apart(steps, e
     assert [outage["fault"] for outage in verdict.outages] == ["b", "a"]
 
 
+@pytest.mark.parametrize(("refused_at", "faults"), [([6.5], ["kill"]), ([6.5, 7.75], [None, "kill"])])
+def test_one_refusal_of_a_rarely_used_queue_does_not_repeat_the_outage_of_the_next_fault(refused_at, faults):
+    story = ClusterStory()
+    story.events[0].value["topics"] = {"t": {"broker-a": 2}}
+
+    def send_to_second_queue(seconds, *, is_served=False):
+        story.until(seconds).send_to("broker-a", "broker-a-0" if is_served else None, number=1)
+
+    send_to_second_queue(4, is_served=True)
+    for seconds in refused_at:
+        send_to_second_queue(seconds)
+    story.until(8).fault("kill", "kill", targets=["broker-a-0"], lasts=0.001).serving["broker-a"] = None
+    for seconds in (10, 13, 16):
+        send_to_second_queue(seconds)
+    story.until(17).heal("kill", "kill").serving["broker-a"] = "broker-a-0"
+    send_to_second_queue(19, is_served=True)
+    verdict = judge(story.until(22).finish().events, only=["C14"])
+    assert [outage["fault"] for outage in verdict.outages] == faults
+
+
 def test_the_outage_of_a_group_is_shown_within_a_longer_one_of_another():
     verdict = outages_of_both((6, "kill", "a"), (10, "down", "b"), (14, "up", "b"), (20, "heal", "a"))
     shown = [(round(one["rto"][1]), one["down"]["affected"], one["down"]["groups"]) for one in verdict.outages]
