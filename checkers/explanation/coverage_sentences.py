@@ -11,7 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
-from checkers.checks.soundness.history_sound import last_change, recovers_while_idle
+from checkers.checks.soundness.minimum_activity import last_change, recovers_while_idle
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts

@@ -1,6 +1,5 @@
 """Assembles the text that explains a verdict: the result, how messages were lost, what else is wrong, and advice."""
 
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,6 +27,7 @@ from checkers.explanation.losses.loss_consequences import separate_consequences
 from checkers.explanation.losses.loss_faults import explained_losses
 from checkers.explanation.losses.loss_story import LossExplanation
 from checkers.explanation.losses.message_causes import causes_of_lost, totals
+from checkers.explanation.remedy_command import command_with
 from checkers.explanation.restart_explanations import (
     exemption_texts,
     failure_texts,
@@ -77,7 +77,6 @@ from checkers.results.reasons import (
 from checkers.results.summary import Cause, Way
 from checkers.results.verdict import Record, Severity, Validity, exemptions_of, is_open, names_of_undecided
 from checkers.text.formatting import at, joined, listed, many, sentence
-from checkers.text.passwords import MASK
 lazy from checkers.explanation.call_explanations import call_remedies, call_sentences, riskless_call_sentences
 lazy from checkers.explanation.undecided import deciding_changes, is_covered_by_unknown_reasons, unknown_reasons
 
@@ -464,69 +463,6 @@ def _weaker_answers_text(facts: Facts) -> str:
     else:
         fate = "No such message is known to be lost"
     return f"{many(count, 'send')} got {statuses}, which is not an acknowledgement. {fate}."
-
-
-def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
-    """Return the command that repeats a run with its seed and with a remedy.
-
-    If the history does not have the original command, or has it without its passwords, the result runs the plan in
-    `folder`; without a plan it is None.
-    """
-    typed_words = _split_command(meta.started.command)
-    if meta.traits.from_programs:
-        return _application_command(typed_words, change)
-    is_comparison = any(word.partition("=")[0] in ("--vary", "--seeds") for word in typed_words)
-    if typed_words[:2] == ["lab", "run"] and not is_comparison and MASK not in meta.started.command:
-        command = list(_without_settings(typed_words, change))
-        has_seed = meta.seed is None or any(word.partition("=")[0] == "--seed" for word in typed_words)
-        seed = [] if has_seed else ["--seed", str(meta.seed)]
-    elif folder is not None and (folder / "unplanned.json").exists():  # its plan.toml lacks what its code has done
-        return _application_command(typed_words, change)
-    elif folder is not None and (folder / "plan.toml").is_file():
-        command = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")]
-        seed = []
-    else:
-        return None
-    return shlex.join([*command, *change.arguments(), *seed])
-
-
-def _application_command(words: Sequence[str], change: Remedy) -> str | None:
-    """Return the command that repeats a test or `lab try` with changed properties; None for any other program, and
-    if the properties need more replicas or another mode, which these commands take from a plan."""
-    if change.needs_other_members:
-        return None
-    settings = [f"{key}={value}" for key, value in change.settings.items()]
-    if words and words[0] == "pytest":
-        return shlex.join([*words, *(word for setting in settings for word in ("--brokerlab-set", setting))])
-    if list(words[:2]) != ["lab", "try"]:
-        return None
-    program_at = words.index("--") if "--" in words else len(words)
-    options = [word for setting in settings for word in ("--set", setting)]
-    return shlex.join(["lab", "try", *options, *_without_settings(words[2:program_at], change), *words[program_at:]])
-
-
-def _split_command(command: str) -> list[str]:
-    try:
-        return shlex.split(command)
-    except ValueError:
-        return []
-
-
-def _without_settings(words: Sequence[str], change: Remedy) -> Iterator[str]:
-    """Yield the words of a command without the options in `change`, and without `--set` for its properties."""
-    remaining = iter(words)
-    for word in remaining:
-        option, equals, setting = word.partition("=")
-        if option in change.options():
-            if not equals:
-                next(remaining, "")
-            continue
-        if option != "--set":
-            yield word
-            continue
-        setting = setting if equals else next(remaining, "")
-        if setting.partition("=")[0].strip() not in change.settings:
-            yield from ("--set", setting)
 
 
 # --- Says whether the crash states of a run's power cuts can arise on real file systems, as the lab has recorded it.

@@ -8,7 +8,7 @@ import numpy as np
 
 from checkers.checks.service.progress_with_quorum import STALL
 from checkers.checks.soundness.faults_proven import has_effective_fault
-from checkers.checks.soundness.history_sound import last_change
+from checkers.checks.soundness.minimum_activity import last_change
 from checkers.declarations.check_names import CheckCode, code_of, name_of
 from checkers.declarations.drain_rules import DrainRule
 from checkers.explanation.risk_explanations import changes_for_risk

@@ -11,7 +11,8 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from checkers.checks.soundness.history_sound import last_change, send_groups, unanswered_outside_faults, warm_up_end
+from checkers.checks.soundness.minimum_activity import last_change, send_groups, warm_up_end
+from checkers.checks.soundness.unanswered_operations import unanswered_outside_faults
 from checkers.declarations.check_names import CheckCode
 from checkers.explanation.run_changes import MARGIN, MOST_CLIENTS, Advised, RunChange, longer_wait, scaled_rate
 from checkers.facts.facts import Facts

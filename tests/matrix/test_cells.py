@@ -43,7 +43,7 @@ def test_a_missing_election_is_named_if_a_needed_follower_starves(flaws, tmp_pat
 def test_a_step_that_does_excuse_the_flaw_gets_no_repetition(flaws, tmp_path, monkeypatch):
     step = "line:follower,delay=60ms"
     assert dict(cells_of(flaws["model:silence"], [step], tmp_path / "sound")) == {step: Cell.UNKNOWN}
-    monkeypatch.setattr("checkers.checks.soundness.history_sound.scattered_timeout_exemptions", lambda facts: ())
+    monkeypatch.setattr("checkers.checks.soundness.minimum_activity.scattered_timeout_exemptions", lambda facts: ())
     assert dict(cells_of(flaws["model:silence"], [step], tmp_path)) == {step: Cell.HIDDEN}
     assert len(list((tmp_path / step).glob("model/*/verdict.json"))) == 1
 

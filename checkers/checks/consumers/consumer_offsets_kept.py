@@ -12,7 +12,6 @@ good. Takes O(n log n) time.
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -22,6 +21,8 @@ from checkers.checks.consumers.confirmed_acknowledgements import (
     has_confirmed_acknowledgements,
     judge_acknowledgements,
 )
+from checkers.checks.consumers.offset_calls import OffsetCall, calls_by_group_and_queue, invocations_and_completions
+from checkers.checks.consumers.queue_offset_ranges import queue_lengths, reported_begins
 from checkers.checks.declaration import Checker
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.drain import split_queue
@@ -30,13 +31,12 @@ from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.observations import as_integer
 from checkers.facts.text import seconds_text
 from checkers.history.columns import NEVER, OK, Int, Mask
-from checkers.history.rare_operations import Operation, operations_of
+from checkers.history.rare_operations import Operation
 from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.CONSUMER_OFFSETS_KEPT
 TITLE: Final = "consumer offsets are found again"
 
-OFFSET_OPERATIONS: Final = ("commit", "fetch-offset")
 _NO_OFFSET: Final = -1
 
 
@@ -62,7 +62,7 @@ def check_consumer_offsets(facts: Facts) -> Record:
 
 def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueueOffsets]:
     """Report wrong answers to fetches of offsets, and return the result for each consumer group and queue."""
-    all_calls = _calls_by_group_and_queue(facts, findings)
+    all_calls = calls_by_group_and_queue(facts, findings)
     # A group without recorded commits may still have offsets, since its client library may auto-commit.
     groups_with_commits = set()
     for (group, _), calls in all_calls.items():
@@ -74,26 +74,6 @@ def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueueOff
         group_queue.judge_calls(calls)
         group_queues.append(group_queue)
     return group_queues
-
-
-def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[str, str], list[OffsetCall]]:
-    """Return the commits and fetches of offsets by (consumer group, queue).
-
-    A call that does not name its group and queue is skipped, and makes the check undecided (`doubt`).
-    """
-    calls: dict[tuple[str, str], list[OffsetCall]] = {}
-    for kind in OFFSET_OPERATIONS:
-        for operation in operations_of(facts.history, kind):
-            group = operation.field("group")
-            queues = queues_of_operation(operation)
-            if not isinstance(group, str) or not queues:
-                findings.doubt(f"a {kind} does not name its group and queue")
-                continue
-            for queue in queues:
-                sent_offset = offset_of(operation.argument, queue)
-                answer = offset_of(operation.result, queue)
-                calls.setdefault((group, queue), []).append(OffsetCall(operation, sent_offset, answer))
-    return calls
 
 
 def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueueOffsets]) -> None:
@@ -568,66 +548,6 @@ CHECKER: Final = Checker(
 )
 
 
-# --- Where a queue began and ended during a run, and which broker was its master.
-
-
-def reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int, int]]]:
-    """Return how a queue's start offset grew, according to the status reports of serving nodes.
-
-    The result is two parallel lists: the sorted times, and (highest start offset so far, index of its report's event).
-    """
-    reports = []
-    for status in facts.observed.statuses:
-        if status.serving and queue in status.queues:
-            start_offset, _ = status.queues[queue]
-            reports.append((status.time, start_offset, status.index))
-    reports.sort()
-    times = [time for time, _, _ in reports]
-    begins = [(start_offset, event) for _, start_offset, event in reports]
-    return times, list(accumulate(begins, max))
-
-
-def queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
-    """Return how a queue grew, as two parallel lists: (each send's position in the history, the length after it).
-
-    The length is an upper bound: the highest offset of any message sent so far, plus 1. Returns None if the queue was
-    not read to its end, or holds a message whose send is unknown.
-    """
-    log_rows = _log_rows_if_fully_read(facts, queue)  # one for each stored message
-    if log_rows is None:
-        return None
-    send_rows = _sends_of_values(facts, facts.logs.value[log_rows])  # the send of each; -1 if unknown
-    if (send_rows < 0).any():
-        return None
-    return _running_lengths(sent_at=facts.history.sends.begin[send_rows], offsets=facts.logs.offset[log_rows])
-
-
-def _log_rows_if_fully_read(facts: Facts, queue: str) -> Int | None:
-    """Return the rows of a queue's messages in `facts.logs`, except those that a failover was allowed to discard.
-
-    Returns None if the queue is unknown, or if the final read (`drain`) may have missed messages.
-    """
-    number = facts.history.queue_numbers.get(queue, -1)
-    if number < 0 or not facts.drain.is_conclusive_by_queue[number]:
-        return None
-    rows: Int = np.arange(*facts.logs.span(number))  # `span` is the queue's (start, stop) in the table
-    if facts.logs.may_be_truncated_by_queue[number]:
-        return rows[facts.logs.keeps_offset_by_row[rows]]  # the messages that were not discarded
-    return rows
-
-
-def _sends_of_values(facts: Facts, values: Int) -> Int:
-    """Return the row of each value's send, or -1 if the value is unreadable (negative) or was never sent."""
-    return np.where(values >= 0, facts.logs.send_by_value[np.maximum(values, 0)], -1)
-
-
-def _running_lengths(sent_at: Int, offsets: Int) -> tuple[Sequence[int], Sequence[int]]:
-    """Return `sent_at` sorted, and the queue's length after each of these sends: the highest offset so far plus 1."""
-    send_order = np.argsort(sent_at, kind="stable")
-    lengths = np.maximum.accumulate(offsets[send_order] + 1)
-    return sent_at[send_order].tolist(), lengths.tolist()
-
-
 def was_undisturbed_master(facts: Facts, queue: str, address: str, begin_ns: int, end_ns: int) -> bool:
     """Tell whether the broker at `address` was the only master of a queue between two times, without any fault.
 
@@ -663,42 +583,3 @@ def _is_answered_by_group(facts: Facts, broker_group: str) -> Mask:
     queues = [number for number, name in enumerate(facts.history.queues) if split_queue(name).group == broker_group]
     is_answered: Mask = (sends.type == OK) & (sends.node >= 0) & np.isin(facts.send_queue, queues)
     return is_answered
-
-
-# --- Reads the calls that commit or fetch consumer offsets.
-
-
-@dataclass(frozen=True, slots=True)
-class OffsetCall:
-    """One operation on one queue: the offset that the client named, and the one that it was answered."""
-
-    operation: Operation
-    sent_offset: Any
-    answer: Any
-
-
-def queues_of_operation(operation: Operation) -> list[str]:
-    """Return the queues that an operation concerns: its `queue` field, or the keys of its value."""
-    named = operation.field("queue")
-    if isinstance(named, str):
-        return [named]
-    value = operation.argument if isinstance(operation.argument, dict) else operation.result
-    return [str(queue) for queue in value] if isinstance(value, dict) else []
-
-
-def offset_of(value: Any, queue: str) -> Any:
-    """Return the offset of a queue: the value itself, or the queue's entry if the value is a table of queues."""
-    return value.get(queue) if isinstance(value, dict) else value
-
-
-def invocations_and_completions(facts: Facts, calls: Iterable[OffsetCall]) -> list[tuple[int, bool, OffsetCall]]:
-    """Return the start and the end of each call, oldest first, as (position in the history, is the end, call)."""
-    events: list[tuple[int, bool, OffsetCall]] = []
-    for call in calls:
-        operation = call.operation
-        events.append((operation.begin, False, call))
-        if operation.end < NEVER:
-            events.append((operation.end, True, call))
-        elif operation.returned is not None:  # it returned with an unknown outcome, for which `end` is NEVER
-            events.append((int(facts.history.events.position[operation.returned.index]), True, call))
-    return sorted(events, key=lambda event: event[:2])

@@ -12,14 +12,13 @@ import numpy as np
 
 from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.messages.permitted_removals import removal_exemptions
+from checkers.checks.messages.recount_comparison import compare_with_recount
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.declarations.check_names import CheckCode
 from checkers.declarations.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.fates import Fate, counts_by_column, counts_by_fate
-from checkers.facts.faults.commands import removing_commands
-from checkers.facts.faults.fault_effects import TAKES_STORE
-from checkers.facts.faults.recorded_fault import RecordedFault
 from checkers.facts.queues.bound_queues import is_bound
 from checkers.facts.queues.group_deliveries import undelivered_loss_count
 from checkers.facts.queues.queue_logs import first_seen
@@ -27,11 +26,7 @@ from checkers.facts.text import AS_PRINTED, names_text, send_text, value_text
 from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
-from checkers.recount import Difference, Recount
-from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
-from checkers.results.reasons import ReasonKind
 from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
-from checkers.text.formatting import many
 
 NAME: Final = CheckCode.ACKNOWLEDGED_SURVIVE
 TITLE: Final = "acknowledged messages survive"
@@ -57,7 +52,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_incomplete_restart(facts, findings)
     _report_unverified_queues(facts, findings)
     compare_with_recount(facts, findings)
-    findings.excuses += _removal_exemptions(facts)
+    findings.excuses += removal_exemptions(facts)
     return findings.record()
 
 
@@ -467,157 +462,3 @@ CHECKER: Final = Checker(
         "recovered": "stored message whose send had an unknown outcome",
     },
 )
-
-
-# --- Lists the missing messages that retention limits and operators' commands explain.
-
-
-def _removal_exemptions(facts: Facts) -> Iterator[Exemption]:
-    """Yield the reasons why the final read may lack acknowledged messages or nodes, such as a retention limit.
-
-    Messages that something else may have lost as well (`contested`) get separate exemptions.
-    """
-    retention = facts.retention
-    is_absent = ~facts.logs.in_final_read_by_value
-    yield from _exemptions_by_cause(facts, retention.removed & is_absent)
-    yield from _exemptions_by_cause(facts, retention.contested & is_absent)
-    yield from _recreated_queue_exemptions(facts)
-    yield from _emptied_node_exemptions(facts)
-
-
-def _exemptions_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Exemption]:
-    """Yield an `Exemption` for each operator's command and each retention limit that removed messages.
-
-    `is_removed` is a mask by message number (value). If a command and a limit both apply, the command counts.
-    """
-    command_of_value = facts.retention.by_commands.command  # -1: none
-    limit_of_value = facts.retention.limit
-    for number, command in enumerate(removing_commands(facts.faults)):
-        by_this_command = is_removed & (command_of_value == number)
-        yield from _removal_exemption(facts, by_this_command, f"the {command.title}", command)
-    for number, limit in enumerate(facts.history.meta.claims.limits):
-        by_this_limit = is_removed & (command_of_value < 0) & (limit_of_value == number)
-        yield from _removal_exemption(facts, by_this_limit, limit.setting, None)
-
-
-def _removal_exemption(facts: Facts, removed: Mask, source: str, command: RecordedFault | None) -> Iterator[Exemption]:
-    """Yield one record that attributes missing acknowledged messages to a deliberate removal; none if there are none.
-
-    `removed` is a mask by message number. `source` names the cause: an operator's `command` or, if that is None, a
-    retention setting.
-    """
-    history = facts.history
-    send_rows = np.flatnonzero(facts.is_acknowledged_by_send & removed[history.sends.value])
-    if not len(send_rows):
-        return
-    message_numbers = history.sends.value[send_rows]
-    # If the queue had shrunk before the command ran, no event proves that the command removed them.
-    evidence = () if _shrank_before_command(facts, message_numbers) else _removal_events(facts, removed, command)
-    yield Exemption(
-        kind=ExemptionKind.MAY_REMOVE if command else ExemptionKind.RETENTION,
-        source=source,
-        harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",  # what the record explains
-        evidence=evidence[:LISTED],  # a report lists only the first few
-        steps=(command.id,) if command else (),
-        messages=len(send_rows),
-        values=tuple(history.values[number] for number in message_numbers[:LISTED]),
-        span_s=_sending_span_s(history, send_rows),
-        confounders=_confounders(facts, message_numbers),  # such as faults that may have lost them
-    )
-
-
-def _shrank_before_command(facts: Facts, values: Int) -> bool:
-    """Tell whether a queue had already shrunk before the command that supposedly deleted these messages (`values`).
-
-    A deletion is marked `contested` if the queue shrank too early, or if the loss has another possible cause. So a
-    contested deletion without another cause means that the queue shrank.
-    """
-    return bool(facts.retention.contested[values].any()) and not _confounders(facts, values)
-
-
-def _sending_span_s(history: History, send_rows: Int) -> tuple[float, float]:
-    """Return when the first and the last of these sends began, in seconds."""
-    sent_ns = history.events.time[history.sends.invoked[send_rows]]
-    return span_s(int(sent_ns.min()), int(sent_ns.max()))
-
-
-def _confounders(facts: Facts, values: Int) -> tuple[str, ...]:
-    """Return the ids of the faults and commands (steps) that may have lost some of these messages (`values`)."""
-    endangered_by_step = facts.retention.confounders  # the numbers of the messages that each step may have lost
-    return tuple(step for step, endangered in endangered_by_step.items() if np.isin(endangered, values).any())
-
-
-def _removal_events(facts: Facts, is_removed_by_message: Mask, command: RecordedFault | None) -> tuple[int, ...]:
-    """Return the indices of the events that prove a removal by an operator's `command`, or by retention (None).
-
-    Besides the observations of the removal, these are the command's own events (`ops`). Retention has no events of its
-    own, so the ends of the final reads are used.
-    """
-    observations = facts.retention.events_showing(is_removed_by_message)
-    if command:
-        return (*command.ops, *observations)
-    ends_of_final_reads = facts.history.reads.returned[facts.drain.is_final_by_read]
-    return (*ends_of_final_reads.tolist(), *observations)
-
-
-def _recreated_queue_exemptions(facts: Facts) -> Iterator[Exemption]:
-    """Yield an `Exemption` that explains reused offsets for each queue that was deleted and created again."""
-    for recreation in facts.logs.recreations:
-        command = recreation.command  # the operator's deletion
-        yield Exemption(
-            kind=ExemptionKind.NEW_TOPIC,
-            source=f"the {command.title}",
-            harm=f"the reuse of {facts.history.meta.words.position}s in {facts.queue_name(recreation.queue)}",
-            evidence=(*command.ops, recreation.evidence),  # indices of events
-            steps=(command.id,),
-            span_s=span_s(command.inject_begin, facts.history.time_of(recreation.evidence)),
-        )
-
-
-def _emptied_node_exemptions(facts: Facts) -> Iterator[Exemption]:
-    """Yield a record for each node that the final read (`drain`) left out because a fault had wiped or removed it."""
-    for fault in facts.faults:
-        if not (fault.has(*TAKES_STORE) and fault.is_injection_proven):
-            continue
-        for node in sorted(facts.drain.excluded.intersection(fault.targets)):
-            yield Exemption(
-                kind=ExemptionKind.EMPTIED_NODE,
-                source=fault.title,
-                harm=f"the absence of {node} from the final read",
-                evidence=fault.ops,
-                steps=(fault.id,),
-                span_s=span_s(fault.inject_begin, facts.span.end),
-            )
-
-
-# --- Hands the fates of a run's messages to the independent recount, and reports a difference.
-
-
-MAX_RECOUNTED: Final = 2_000_000
-"""The recount is left out if a run has more sent and read messages together, since it is plain Python. Ten
-minutes at the default rate have 600,000."""
-
-
-def compare_with_recount(facts: Facts, findings: Findings) -> None:
-    """Keep a check from being valid if the recount contradicts a fate. A broken history is unknown without it."""
-    history = facts.history
-    is_recounted = len(history.sends) + len(history.entries) <= MAX_RECOUNTED and not history.breaches
-    findings.details["recounted"] = is_recounted
-    if is_recounted and (differences := recount_differences(facts)):
-        first = differences[0]
-        example = f"{value_text(history, first.message)} counts as “{first.stated}”, but is “{first.expected}”"
-        text = f"the lab's two counts differ for {many(len(differences), 'message')}; {example}"
-        findings.doubt(text, ReasonKind.MISCOUNTED)
-
-
-def recount_differences(facts: Facts) -> list[Difference]:
-    """Return the messages about which the facts say something that the recount does not allow."""
-    dumped: set[int] = set()
-    for dumps in facts.replicas.final.values():
-        dumped.update(*(dump.value.tolist() for dump in dumps))
-    queues = np.unique(facts.send_queue).tolist()
-    is_conclusive = all(queue >= 0 and facts.drain.is_conclusive_by_queue[queue] for queue in queues)
-    recount = Recount(facts.history, dumped, is_read_doubted=not is_conclusive or facts.restart is not None)
-    words = [fate.word for fate in Fate]
-    reported = np.concatenate([facts.lost.lost, facts.lost.vanished, facts.lost.undecided])
-    return list(recount.differences([words[fate] for fate in facts.fates.tolist()], set(reported.tolist())))

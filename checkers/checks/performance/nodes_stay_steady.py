@@ -12,11 +12,10 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-import msgspec
 import numpy as np
 
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.fault_exemptions import exemption_by_faults, hits_only_bystanders, may_delay_answers
+from checkers.checks.fault_exemptions import may_delay_answers
 from checkers.checks.performance.delivery_delay import deliveries, held_back_messages
 from checkers.checks.performance.growth import (
     FIGURES,
@@ -29,36 +28,34 @@ from checkers.checks.performance.growth import (
     trend,
     without_disturbed_changes,
 )
+from checkers.checks.performance.node_findings import NodeFindings, report_unanswered
 from checkers.checks.performance.partial_slowdown import Course, courses
 from checkers.checks.performance.replication_lag import replication_lags
 from checkers.checks.performance.response_times import (
     BLOCK,
     BLOCKS,
-    FOLLOWING,
-    LEADING,
     QUICK_QUANTILE,
     SENT,
     ResponseTimes,
-    UnansweredRequest,
     crosses_network,
     response_times,
     unanswered_requests,
 )
+from checkers.checks.performance.slow_peers import PeerComparison, has_lacked_cpu, slow_nodes, with_enough_answers
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
-from checkers.facts.faults.confounders import end_of, faults_in_reach
+from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.fault_sizes import FaultSize
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.machine.cpu_times import DEARER, CpuTimes
+from checkers.facts.machine.cpu_times import CpuTimes
 from checkers.facts.machine.cpu_waits import cpu_shortage
 from checkers.facts.machine.stalls import excused_spans
 from checkers.facts.service.node_samples import EVENT as SAMPLES
 from checkers.facts.service.node_samples import Float, NodeSamples, all_samples
-from checkers.facts.text import names_text, seconds_text
+from checkers.facts.text import names_text
 from checkers.history.columns import OK, Int, Mask
-from checkers.results.exemptions import LISTED, Exemption, ExemptionKind
-from checkers.results.verdict import Anomaly, Findings, Record, Severity
+from checkers.results.verdict import Findings, Record
 
 NAME: Final = CheckCode.NODES_STAY_STEADY
 TITLE: Final = "nodes without faults stay steady"
@@ -556,258 +553,3 @@ CHECKER: Final = Checker(
         "held-back": "late delivery to a waiting reader",
     },
 )
-
-
-# --- Decides whether the growth or slowness of a node is a violation, or what excuses it.
-
-
-MIN_UNANSWERED_FOR_VIOLATION: Final = 3
-"""Fewer unanswered requests than this may be accidents, and are notes."""
-SETTLED_AFTER_NS: Final = 30_000_000_000
-"""So long after a fault, clients have new routes, and nothing shows that it still delays answers."""
-
-
-class NodeFindings:
-    """Adds findings about nodes to the result of the check. An excused one stays there as a note."""
-
-    def __init__(self, facts: Facts, findings: Findings, samples: Sequence[NodeSamples]) -> None:
-        self.findings = findings
-        self._samples = samples
-        self._is_promised = facts.history.meta.abilities.steady_without_faults
-        # A fault of one node, or of a client, also changes the work of the others.
-        self.faults = [step for step in facts.faults if not step.has_only(Effect.STOPS_LOAD, Effect.SHIFTS_CLOCK)]
-        self._is_local = {fault.id: hits_only_bystanders(facts, fault) for fault in self.faults}
-        self._host_of = facts.history.meta.host_of
-
-    def lasting_faults(self, node: str) -> list[RecordedFault]:
-        """Return the faults that may change a node's work beyond their end: all but the mild ones, and those of another
-        follower or name server."""
-        names = (node, self._host_of(node))
-        return [
-            fault
-            for fault in self.faults
-            if fault.size is not FaultSize.MILD and (fault.touches(names) or not self._is_local[fault.id])
-        ]
-
-    @property
-    def why_only_notes(self) -> str:
-        """Return why a pass proves little in this run; "" if the nodes must be steady."""
-        if not self._is_promised:
-            return "it only takes notes on this system"
-        return "it judges only what the faults cannot explain" if self.faults else ""
-
-    def report(
-        self,
-        kind: str,
-        node: str,
-        text: str,
-        *,
-        lacked_cpu: bool = False,
-        event: int | None = None,
-        is_cause_proven: bool = True,
-        is_rare: bool = False,
-        causes: Sequence[RecordedFault] | None = None,
-    ) -> None:
-        """Add a finding with an `event` as evidence. One that `is_rare` may be an accident, and is a note.
-
-        `causes` are the faults that can explain it; by default the node's `lasting_faults`. Unless
-        `is_cause_proven`, their exemption has no evidence.
-        """
-        severity = Severity.NOTE
-        if self._is_promised and not is_rare:
-            faults = self.lasting_faults(node) if causes is None else causes
-            exemption = self._exemption(f"the finding {kind} about {node}", node, faults, lacked_cpu)
-            if exemption is not None and not is_cause_proven:
-                exemption = msgspec.structs.replace(exemption, evidence=())
-            if exemption is None:
-                severity = Severity.VIOLATION
-            elif exemption not in self.findings.excuses:
-                self.findings.excuses.append(exemption)
-        if lacked_cpu:
-            text += "; a shortage of CPUs explains it"
-        events = () if event is None else (event,)
-        self.findings.found(Anomaly(kind, severity, text, scope=node, ops=events, core=events))
-
-    def _exemption(self, harm: str, node: str, faults: Sequence[RecordedFault], lacked_cpu: bool) -> Exemption | None:
-        """Return the exemption that a shortage of CPUs or these faults give a node, if any."""
-        if not lacked_cpu:
-            return exemption_by_faults(ExemptionKind.DISTURBED_NODES, harm, faults)
-        own_first = sorted(self._samples, key=lambda samples: samples.node != node)
-        evidence = tuple(samples.index for samples in own_first[:LISTED])
-        return Exemption(kind=ExemptionKind.CPU_SHORTAGE, source="a shortage of CPUs", harm=harm, evidence=evidence)
-
-
-def report_unanswered(reporter: NodeFindings, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
-    """Report requests that got no timely answer while their node served others; only as notes if they are few."""
-    are_few = len(requests) < MIN_UNANSWERED_FOR_VIOLATION
-    late = {request for request in requests if _is_after_all_faults(reporter.faults, request)}
-    are_many_late = len(late) >= MIN_UNANSWERED_FOR_VIOLATION
-    for request in requests:
-        earlier = [fault for fault in reporter.lasting_faults(request.node) if fault.disturbs_from <= request.ended]
-        recent = faults_in_reach(reporter.faults, request.asked_at, request.ended)  # a follower may be catching up
-        causes = earlier or [fault for fault in recent if fault.size is not FaultSize.MILD]
-        text = _unanswered_text(request)
-        reporter.report(
-            finding_type,
-            request.node,
-            text,
-            event=request.index,
-            is_rare=are_few,
-            causes=causes,
-            is_cause_proven=not (are_many_late and request in late),
-        )
-
-
-def _is_after_all_faults(faults: Sequence[RecordedFault], request: UnansweredRequest) -> bool:
-    """Tell whether every fault before a request had ended long ago."""
-    earlier = (fault for fault in faults if fault.disturbs_from <= request.ended)
-    return all(end_of(fault) + SETTLED_AFTER_NS < request.asked_at for fault in earlier)
-
-
-def _unanswered_text(request: UnansweredRequest) -> str:
-    """Return a sentence on how long a request waited, followed by its own remark if it has one."""
-    waited_s = (request.ended - request.asked_at) / 1e9
-    since = seconds_text(request.asked_at)
-    sentence = f"{request.node}: {request.kind} waited for {waited_s:.2f} s from {since} on, while others were served"
-    return f"{sentence}, {request.text}" if request.text else sentence
-
-
-# --- Finds the nodes that answer much more slowly than their peers.
-
-
-SLOW_RATIO: Final = 4.0
-VERY_SLOW_RATIO: Final = 8.0
-"""A node is slow if it takes `SLOW_RATIO` times as long as its peers. At `VERY_SLOW_RATIO`, a smaller
-difference in milliseconds is enough among nodes with the same role."""
-OTHER_ROLE: Final = {LEADING: FOLLOWING, FOLLOWING: LEADING}
-CROSS_ROLE_TOLERANCE: Final = 2.0
-"""A leader is compared with followers if there is no other leader, and followers with leaders if there is no other
-follower or if all are slow. Then this many times as much is allowed."""
-MIN_ANSWERS_TO_COMPARE: Final = 30
-"""With fewer answers of a node, it is not compared with others."""
-
-
-class _Peers(NamedTuple):
-    """The response times that a node's are compared with."""
-
-    times: Sequence[ResponseTimes]
-    have_same_role: bool
-
-    @property
-    def tolerance(self) -> float:
-        """The factor by which thresholds are widened, since leaders and followers do different work."""
-        return 1.0 if self.have_same_role else CROSS_ROLE_TOLERANCE
-
-
-class PeerComparison(NamedTuple):
-    """One quantile of the response times of a node and of its peers."""
-
-    times: ResponseTimes
-    peers: _Peers
-    quantile_name: str
-    node_ms: float
-    peers_ms: float
-
-    def exceeds(self, *, factor: float, difference_ms: float) -> bool:
-        """Tell whether the node is slower than its peers by both a factor and an absolute difference."""
-        return self.node_ms >= factor * self.peers_ms and self.node_ms - self.peers_ms >= difference_ms
-
-    def is_much_slower(self) -> bool:
-        """Tell whether the node is slower than its peers by both a factor and some milliseconds. If the factor is very
-        high and the peers have the same role, fewer milliseconds are enough."""
-        if self.peers.have_same_role and self.exceeds(
-            factor=VERY_SLOW_RATIO, difference_ms=self.times.min_clear_difference_ms
-        ):
-            return True
-        tolerance = self.peers.tolerance  # 1 within a role; 2 between leaders and followers, whose work differs
-        return self.exceeds(factor=SLOW_RATIO * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
-
-    def text(self) -> str:
-        """Return a sentence with both times and their ratio."""
-        ratio = self.node_ms / max(self.peers_ms, 1e-3)
-        return (
-            f"{self.times.node}: {self.times.kind} took {self.node_ms:,.3g} ms, "
-            f"those of its peers {self.peers_ms:,.3g} ms ({ratio:,.0f} times as long; {self.quantile_name})"
-        )
-
-
-def with_enough_answers(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
-    """Return the series of response times with enough requests for a comparison, sorted by kind and node."""
-    long_enough = [times for times in all_times if len(times.asked_at) >= MIN_ANSWERS_TO_COMPARE]
-    return sorted(long_enough, key=lambda times: (times.kind, times.node))
-
-
-def slow_nodes(all_times: Iterable[ResponseTimes], warm_up_end_ns: int) -> Iterator[PeerComparison]:
-    """Yield a comparison for each node and kind of request in which the node is much slower than its peers.
-
-    A node's answers before `warm_up_end_ns` count against it only if a peer had begun to answer by then.
-    """
-    comparable = with_enough_answers(all_times)
-    for times in comparable:
-        peers = _peers_of(times, comparable)
-        judged = _without_lone_warm_up(times, peers, warm_up_end_ns)
-        if len(judged.asked_at) >= MIN_ANSWERS_TO_COMPARE and (comparison := _much_slower_quantile(judged, peers)):
-            yield comparison
-
-
-def _without_lone_warm_up(times: ResponseTimes, peers: _Peers, warm_up_end_ns: int) -> ResponseTimes:
-    """Drop a node's answers in the warm-up if its peers began only after them, as the successors of a leader do. Cold
-    clients and nodes are slow, so such answers prove nothing against their node. They still count against its peers."""
-    last_cold_ns = times.asked_at[times.asked_at < warm_up_end_ns].max(initial=0)
-    is_alone = all(peer.asked_at[0] > last_cold_ns for peer in peers.times)
-    return times.later(warm_up_end_ns) if is_alone else times
-
-
-def _peers_of(times: ResponseTimes, all_times: Sequence[ResponseTimes]) -> _Peers:
-    """Return the response times to compare a node with: those of other nodes for the same kind of request.
-
-    For status requests, the kind is the node's role (`LEADING`, `FOLLOWING`). The other role is used if the node is
-    alone in its own, or if all followers are slow, since none of them would then stand out.
-    """
-    same_kind = [other for other in all_times if other.kind == times.kind and other.node != times.node]
-    is_alone_in_role = times.kind in (LEADING, FOLLOWING) and not same_kind
-    if is_alone_in_role or (times.kind == FOLLOWING and _are_all_followers_slow(all_times)):
-        return _peers_in_other_role(times.kind, all_times)
-    return _Peers(same_kind, have_same_role=True)
-
-
-def _peers_in_other_role(role: str, all_times: Sequence[ResponseTimes]) -> _Peers:
-    """Return the leaders' response times for a follower, and the followers' for a leader."""
-    return _Peers([times for times in all_times if times.kind == OTHER_ROLE[role]], have_same_role=False)
-
-
-def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
-    """Tell whether every follower answers status requests much more slowly than the leaders, at some quantile."""
-    leaders = _peers_in_other_role(FOLLOWING, all_times)
-    followers = [times for times in all_times if times.kind == FOLLOWING]  # here `kind` names the node's role
-    return all(_much_slower_quantile(follower, leaders) is not None for follower in followers)
-
-
-def has_lacked_cpu(cpu_times: CpuTimes, comparison: PeerComparison) -> bool:
-    """Tell whether waiting for a free CPU explains why a node is slower than its peers. A node that needs much more CPU
-    time per operation than peers in the same role is not excused."""
-    requests, peers = comparison.times, comparison.peers
-    if peers.have_same_role and _uses_more_cpu(cpu_times, requests, peers):
-        return False
-    cpu_wait_ms = cpu_times.explains(requests.node, *requests.span)  # how much of one latency such waits may explain
-    return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance  # more lenient across roles
-
-
-def _uses_more_cpu(cpu_times: CpuTimes, requests: ResponseTimes, peers: _Peers) -> bool:
-    """Tell whether a node's CPU time per operation is at least `DEARER` times its peers' median. Each is measured while
-    it answered these requests, since a leader's successor did less work as a follower."""
-    peers_cost = float(np.median([cpu_times.cost(peer.node, *peer.span) for peer in peers.times]))
-    return cpu_times.cost(requests.node, *requests.span) >= DEARER * peers_cost
-
-
-def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> PeerComparison | None:
-    """Return the comparison at the first quantile at which a node is much slower than its peers, if there is one."""
-    if not peers.times:
-        return None
-    for quantile, quantile_name in times.shares:
-        node_ms = float(np.quantile(times.took_ms, quantile))
-        peers_ms = float(np.median([np.quantile(peer.took_ms, quantile) for peer in peers.times]))
-        comparison = PeerComparison(times, peers, quantile_name, node_ms, peers_ms)
-        if comparison.is_much_slower():
-            return comparison
-    return None

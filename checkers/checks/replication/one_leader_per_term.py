@@ -11,33 +11,38 @@ The check then asks whether an epoch had two masters, and whether the terms in a
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
-from itertools import pairwise
-from math import inf
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 import numpy as np
 
 from checkers.checks.declaration import Checker
-from checkers.checks.fault_exemptions import exemption_by_faults, report_unless_excused, store_losses
+from checkers.checks.fault_exemptions import exemption_by_faults, report_unless_excused
+from checkers.checks.replication.forgotten_terms_and_votes import (
+    double_votes,
+    forgotten_votes,
+    logged_term_regressions,
+    report_term_regressions,
+)
 from checkers.checks.replication.impossible_acknowledgements import (
     IMPOSSIBLE_ACK_FINDINGS,
     report_impossible_acknowledgements,
 )
-from checkers.checks.replication.leader_acknowledgements import report_stale_acknowledgements, term_decreases
+from checkers.checks.replication.leader_acknowledgements import report_stale_acknowledgements
+from checkers.checks.replication.leader_overlap_times import measure_overlaps
+from checkers.checks.replication.reported_leaders import confirmed_leaders, has_reported_terms
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.facts import Facts
 from checkers.facts.faults.confounders import end_of
 from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.facts.leaders.term_leaders import STATUS, Acks, Claim, Term, acknowledgements, claims, timeline
+from checkers.facts.leaders.term_leaders import Acks, Claim, Term, acknowledgements, claims, timeline
 from checkers.facts.machine.stalls import excused_ns
-from checkers.facts.observations import Status, status_gap_texts
+from checkers.facts.observations import status_gap_texts
 from checkers.facts.service.serving_conditions import has_unknown_cut
 from checkers.facts.text import seconds_text
-from checkers.history.columns import Int, Mask
 from checkers.results.exemptions import Exemption, ExemptionKind
-from checkers.results.verdict import Anomaly, Findings, Record, Severity, kept_per_type
+from checkers.results.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ONE_LEADER_PER_TERM
 TITLE: Final = "one leader a term, and deposed ones are silent"
@@ -63,7 +68,7 @@ def _judge_all_evidence(facts: Facts, findings: Findings) -> None:
     leadership_claims = claims(facts, acks)
     terms_by_group = timeline(leadership_claims)
     _report_violations(facts, acks, leadership_claims, findings)
-    _measure_overlaps(facts, terms_by_group, findings)
+    measure_overlaps(facts, terms_by_group, findings)
     _record_terms(terms_by_group, findings)
     _count_evidence(facts, findings)
     _report_missing_evidence(facts, acks, terms_by_group, findings)
@@ -73,10 +78,10 @@ def _report_violations(facts: Facts, acks: Acks, leadership_claims: Sequence[Cla
     """Report every breach of the rules for leaders, votes, terms and acknowledgements."""
     for first, second in _rival_leaders(leadership_claims):
         findings.found(_two_leaders_anomaly(first, second))
-    report_unless_excused(facts, findings, _double_votes(facts))
-    report_unless_excused(facts, findings, _forgotten_votes(facts))
-    _report_term_regressions(facts, acks, findings)
-    report_unless_excused(facts, findings, _logged_term_regressions(facts))
+    report_unless_excused(facts, findings, double_votes(facts))
+    report_unless_excused(facts, findings, forgotten_votes(facts))
+    report_term_regressions(facts, acks, findings)
+    report_unless_excused(facts, findings, logged_term_regressions(facts))
     report_stale_acknowledgements(facts, acks, findings)
     report_impossible_acknowledgements(facts, acks, findings)
 
@@ -209,300 +214,6 @@ def _first_led_at_text(claim: Claim) -> str:
     return f" at {seconds_text(answered_at)}"
 
 
-class _NodeInTerm(NamedTuple):
-    """A node in one term of its group, in which it has one vote."""
-
-    group: str
-    node: str
-    term: int
-
-
-class _Vote(NamedTuple):
-    """A vote for a candidate, with the event that shows it and its time if that is known."""
-
-    voter: _NodeInTerm
-    candidate: str
-    event: int
-    time: int | None
-
-
-def _observed_votes(facts: Facts) -> Iterator[_Vote]:
-    """Yield the votes that the nodes' election logs show, and then those in their statuses."""
-    for ballot in facts.observed.ballots:
-        if ballot.event == "granted" and ballot.to is not None:
-            yield _Vote(_NodeInTerm(ballot.group, ballot.node, ballot.term), ballot.to, ballot.index, ballot.time)
-    for status in facts.observed.statuses:
-        if status.term is not None and status.vote:
-            yield _Vote(_NodeInTerm(status.group, status.node, status.term), status.vote, status.index, status.time)
-
-
-def _double_votes(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
-    """Yield a violation, with its exemption, for each node that voted for two candidates in one term."""
-    first_votes: dict[_NodeInTerm, _Vote] = {}
-    judged: set[tuple[_NodeInTerm, str]] = set()
-    for vote in _observed_votes(facts):
-        first = first_votes.setdefault(vote.voter, vote)
-        if vote.candidate == first.candidate or (vote.voter, vote.candidate) in judged:
-            continue
-        judged.add((vote.voter, vote.candidate))
-        group, node, term = vote.voter
-        text = f"{node} of {group} gave its vote of term {term} to {first.candidate} and to {vote.candidate}"
-        ops = tuple(sorted({first.event, vote.event}))
-        violation = Anomaly("double-vote", Severity.VIOLATION, text, scope=group, ops=ops, core=ops)
-        yield violation, _lost_store_exemption(facts, violation, node, first.time, vote.time)
-
-
-def _lost_store_exemption(
-    facts: Facts, violation: Anomaly, node: str, one: int | None, other: int | None
-) -> Exemption | None:
-    """Return the exemption for a violation if a fault destroyed a node's store between two times, since that store had
-    its term and its vote. If either time is unknown, any such fault counts."""
-    losses = store_losses(facts, node)
-    if one is not None and other is not None:
-        losses = [fault for fault in losses if min(one, other) <= fault.inject_end <= max(one, other)]
-    return exemption_by_faults(ExemptionKind.LOST_STORE, violation.type, losses)
-
-
-def _forgotten_votes(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
-    """Yield a violation, with its exemption, for a node that voted in a term, and later in it said that it had not.
-
-    Raft must persist `votedFor`, or the node could vote twice. Each node is reported once per term.
-    """
-    earliest_votes = _earliest_votes(facts)
-    reported: set[_NodeInTerm] = set()
-    for status in facts.observed.statuses:
-        # An unknown term becomes -1, which matches no vote.
-        node_in_term = _NodeInTerm(status.group, status.node, status.term if status.term is not None else -1)
-        denies_voting = status.vote == ""  # None means that the status does not tell
-        if not denies_voting or node_in_term in reported or node_in_term not in earliest_votes:
-            continue
-        voted_at, candidate, vote_event = earliest_votes[node_in_term]
-        may_predate_vote = status.asked_at <= voted_at
-        if may_predate_vote:
-            continue
-        reported.add(node_in_term)
-        text = (
-            f"{status.node} of {status.group} gave its vote of term {status.term} to {candidate} at "
-            f"{seconds_text(voted_at)}, and at "
-            f"{seconds_text(status.time)}, still in that term, it has voted for nobody: it forgot its vote"
-        )
-        events = tuple(sorted({vote_event, status.index}))
-        violation = Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=events, core=events)
-        yield violation, _lost_store_exemption(facts, violation, status.node, voted_at, status.time)
-
-
-def _earliest_votes(facts: Facts) -> dict[_NodeInTerm, tuple[int, str, int]]:
-    """Return (time, candidate, event) of the earliest evidence of each node's vote in each term."""
-    by_voter: dict[_NodeInTerm, list[tuple[int, str, int]]] = {}
-    for vote in _observed_votes(facts):
-        if vote.candidate and vote.time is not None:
-            by_voter.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
-    return {voter: min(votes) for voter, votes in by_voter.items()}
-
-
-class _SeenTerms(NamedTuple):
-    """Observations of one node: at some time from `begin` to `end` it was in `term`, as `event` shows."""
-
-    begin: Int
-    end: Int
-    term: Int
-    event: Int
-
-    def select(self, is_selected: Mask) -> _SeenTerms:
-        """Return only the marked observations."""
-        return _SeenTerms(
-            self.begin[is_selected], self.end[is_selected], self.term[is_selected], self.event[is_selected]
-        )
-
-
-def _seen_terms(facts: Facts, acks: Acks) -> Iterator[tuple[str, _SeenTerms]]:
-    """Yield each node with the terms that its statuses, its election log and its acknowledgements show."""
-    reported_by_node = _reported_terms_by_node(facts)
-    for node in sorted({*reported_by_node, *acks.nodes}):
-        rows = np.array(reported_by_node.get(node, []), dtype=np.int64).reshape(-1, 4)  # four columns even if empty
-        if node in acks.nodes:
-            rows = np.concatenate([rows, _terms_of_acknowledgements(facts, acks, node)])
-        begin, end, term, event = rows.T
-        yield node, _SeenTerms(begin, end, term, event)
-
-
-def _reported_terms_by_node(facts: Facts) -> dict[str, list[tuple[int, int, int, int]]]:
-    """Return for each node (earliest time, latest time, term, event) of its statuses and timed election log lines."""
-    by_node: dict[str, list[tuple[int, int, int, int]]] = {}
-    for status in facts.observed.statuses:
-        if status.answered and status.term is not None:
-            by_node.setdefault(status.node, []).append((status.asked_at, status.time, status.term, status.index))
-    for line in facts.observed.ballots:
-        if line.time is not None:
-            by_node.setdefault(line.node, []).append((line.time, line.time, line.term, line.index))
-    return by_node
-
-
-def _terms_of_acknowledgements(facts: Facts, acks: Acks, node: str) -> Int:
-    """Return a matrix with a row (begin, end, term, event) for each send that a node acknowledged in a known term."""
-    of_node = np.flatnonzero((acks.node == acks.nodes.index(node)) & (acks.term >= 0))
-    send_rows = acks.row[of_node]
-    events = facts.history.sends.returned[send_rows]
-    return np.column_stack([acks.begin[of_node], acks.end[of_node], acks.term[of_node], events])
-
-
-def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report nodes that were in a lower term than before, unless they lost their store in between."""
-    for node, observations in _seen_terms(facts, acks):
-        loss_times = sorted(fault.inject_end for fault in store_losses(facts, node))
-        for with_same_store in _split_at(observations, loss_times):
-            _report_lower_terms(node, with_same_store, findings)
-        if loss_times:
-            report_unless_excused(facts, findings, _regressions_across_losses(facts, node, observations))
-
-
-def _regressions_across_losses(facts: Facts, node: str, seen: _SeenTerms) -> Iterator[tuple[Anomaly, Exemption]]:
-    """Yield each fall of a node's term that the loss of its store excuses, with that exemption."""
-    lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
-    for later, earlier in zip(lower_rows.tolist(), higher_rows.tolist(), strict=True):
-        violation = _regression_anomaly(node, seen, earlier, later)
-        if exemption := _lost_store_exemption(facts, violation, node, int(seen.begin[earlier]), int(seen.begin[later])):
-            yield violation, exemption
-
-
-def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_SeenTerms]:
-    """Split observations by their beginning: before the first time, between each two times, and from the last on."""
-    part_numbers = np.searchsorted(np.array(sorted_times, dtype=np.int64), observations.begin, side="right")
-    return [observations.select(part_numbers == number) for number in range(len(sorted_times) + 1)]
-
-
-def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None:
-    """Report each time that a node's term went backwards. Observations that overlap in time are not compared."""
-    lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
-    for later, earlier in zip(
-        lower_rows[: kept_per_type()].tolist(), higher_rows[: kept_per_type()].tolist(), strict=True
-    ):
-        findings.found(_regression_anomaly(node, seen, earlier, later))
-    findings.count_beyond_kept("term-regression", Severity.VIOLATION, total=len(lower_rows))
-
-
-def _regression_anomaly(node: str, seen: _SeenTerms, earlier: int, later: int) -> Anomaly:
-    """Return the violation for a node whose `later` observation has a lower term than its `earlier` one."""
-    text = (
-        f"{node} was in term {int(seen.term[earlier])} at {seconds_text(int(seen.end[earlier]))} and in term "
-        f"{int(seen.term[later])} after {seconds_text(int(seen.begin[later]))}: it forgot its term"
-    )
-    events = (int(seen.event[earlier]), int(seen.event[later]))
-    return Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=events, core=events)
-
-
-def _logged_term_regressions(facts: Facts) -> Iterator[tuple[Anomaly, Exemption | None]]:
-    """Yield a violation, with its exemption, for a term that falls from one line of a node's election log to the next.
-
-    Lines with a timestamp are checked elsewhere. Each loss of the node's store excuses one fall.
-    """
-    logs: dict[str, list[tuple[int, int]]] = {}  # {node: [(term, event index)]}
-    for ballot in facts.observed.ballots:
-        if ballot.time is None:
-            logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
-    for node, lines in sorted(logs.items()):
-        unused_losses = store_losses(facts, node)
-        for (earlier_term, earlier_event), (later_term, later_event) in pairwise(lines):
-            if later_term < earlier_term:
-                text = f"the log of {node} tells of term {earlier_term}, and after that of term {later_term}"
-                ops = (earlier_event, later_event)
-                violation = Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops)
-                yield violation, exemption_by_faults(ExemptionKind.LOST_STORE, violation.type, unused_losses[:1])
-                del unused_losses[:1]
-
-
-def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
-    """Record for each change of leader how long the old and the new leader both called themselves leader.
-
-    Statuses are only polled, so each overlap has a lower and an upper bound (least, most). Their maxima become a
-    metric. Terms without known times or with several leaders are skipped.
-    """
-    statuses_by_node = _statuses_with_term_by_node(facts)
-    rows: list[dict[str, Any]] = []
-    maxima_s = (0.0, 0.0)  # (least, most)
-    for group in sorted(terms):
-        usable_terms = [
-            term
-            for term in terms[group]
-            if term.first_led_at is not None and term.last_led_at is not None and len(term.leaders) == 1
-        ]
-        for old, new in pairwise(usable_terms):
-            if (overlap := _overlap_s(facts, statuses_by_node, old, new)) is None:
-                continue
-            least_s, most_s = overlap
-            maxima_s = (max(maxima_s[0], least_s), max(maxima_s[1], most_s))
-            rows.append(
-                {
-                    "group": group,
-                    "terms": [old.number, new.number],
-                    "leaders": [old.leaders[0], new.leaders[0]],
-                    "overlap": [least_s, None if most_s == inf else most_s],  # None: no end was seen
-                }
-            )
-    findings.details["overlaps"] = rows
-    if rows:
-        findings.metrics["overlap s"] = maxima_s
-
-
-def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
-    """Return each node's status answers that name a term."""
-    by_node: dict[str, list[Status]] = {}
-    for status in facts.observed.statuses or facts.observed.appointed:
-        if status.answered and status.term is not None:
-            by_node.setdefault(status.node, []).append(status)
-    return by_node
-
-
-def _overlap_s(
-    facts: Facts, statuses_by_node: Mapping[str, list[Status]], old: Term, new: Term
-) -> tuple[float, float] | None:
-    """Return the (least, most) seconds for which an old and a new leader both called themselves leader.
-
-    The upper bound is infinite if the old leader was never seen deposed. The result is None if the same node led both
-    terms, or if a term's times are unknown.
-    """
-    if old.leaders == new.leaders or new.may_have_led_from is None:
-        return None
-    if old.last_led_at is None or new.first_led_at is None:
-        return None
-    # At least: from when the new one was first seen leading, until the old one was last seen leading.
-    least_ns = max(0, old.last_led_at - new.first_led_at)
-    # At most: from when the new one was last seen not leading, until the old one was first seen deposed.
-    old_ended_by = _first_seen_deposed(facts, statuses_by_node, old, since=old.last_led_at)
-    new_began_after = _last_seen_not_leading(statuses_by_node, new, until=new.first_led_at)
-    most_ns = inf if old_ended_by is None else max(least_ns, old_ended_by - new_began_after)
-    return round(least_ns / 1e9, 3), round(most_ns / 1e9, 3)
-
-
-def _first_seen_deposed(
-    facts: Facts, statuses_by_node: Mapping[str, list[Status]], term: Term, since: int
-) -> int | None:
-    """Return the first time from `since` on by which a term's leader had stepped down or was killed, or None."""
-    (leader,) = term.leaders
-    stepped_down_at = _step_down_times(statuses_by_node.get(leader, []), term.number, since)
-    killed_at = [fault.inject_end for fault in facts.faults if fault.only_kills and leader in fault.targets]
-    return min([*stepped_down_at, *(time for time in killed_at if time >= since)], default=None)
-
-
-def _step_down_times(statuses: Sequence[Status], term: int, since: int) -> Iterator[int]:
-    """Yield the times by which a node had stopped leading `term`: one for each status that shows another role or a
-    later term. Statuses requested before `since` are ignored."""
-    for status in statuses:
-        is_in_later_term = (status.term or 0) > term
-        if status.asked_at >= since and (status.role != "leader" or is_in_later_term):
-            yield status.time  # the latest instant that the status can describe
-
-
-def _last_seen_not_leading(statuses_by_node: Mapping[str, list[Status]], term: Term, until: int) -> int:
-    """Return the last time at which a term's future leader reported another role or an older term; 0 if it never did.
-    Only statuses that had arrived by `until` count."""
-    (leader,) = term.leaders
-    arrived = [status for status in statuses_by_node.get(leader, []) if status.time <= until]
-    not_leading = [status for status in arrived if status.role != "leader" or (status.term or 0) < term.number]
-    # The request is the earliest instant that a status can describe.
-    return max((status.asked_at for status in not_leading), default=0)
-
-
 def _has_terms(facts: Facts) -> bool:
     """Tell whether the check applies: the system promises one leader per term, and its nodes store or report terms."""
     abilities = facts.history.meta.abilities
@@ -537,80 +248,6 @@ CHECKER: Final = Checker(
         "impossible-ack-weak": "acknowledgement while the in-sync set may have shrunk",
     },
 )
-
-
-# --- Who led which term, where the only evidence is what nodes report about themselves?
-#
-# Such a status may have read the role and the term with two requests, between which the node was deposed. It may also
-# have the term of the last committed message, which a new leader has yet to replace. So a node has led a term only if
-# two answers in a row say so, and its log has grown between them. Term 0 stands for a status without a term.
-
-
-def has_reported_terms(facts: Facts) -> bool:
-    """Tell whether any leader has reported a term."""
-    return any(status.leads and status.term for status in facts.observed.statuses)
-
-
-def confirmed_leaders(facts: Facts) -> list[Claim]:
-    """Return one `Claim` for each term that a node is proven to have led, ordered by group, term and time.
-
-    The proof is two successive statuses as the leader of that term, between which its log grew (if it reports that).
-    """
-    proven: list[Claim] = []
-    for statuses in _statuses_by_replica(facts).values():
-        proven += _claims_of_replica(statuses)
-    return sorted(proven, key=lambda claim: (claim.group, claim.term, claim.first))
-
-
-def _statuses_by_replica(facts: Facts) -> dict[tuple[str, str], list[Status]]:
-    """Group all statuses by (group, node)."""
-    by_replica: dict[tuple[str, str], list[Status]] = {}
-    for status in facts.observed.statuses:
-        by_replica.setdefault((status.group, status.node), []).append(status)
-    return by_replica
-
-
-def _claims_of_replica(statuses: Sequence[Status]) -> list[Claim]:
-    """Return a record (`Claim`) for each term that one node provably led. A single status may have a stale role or
-    term, so the proof is a pair of successive statuses as leader."""
-    status_pairs_by_term: dict[int, list[tuple[Status, Status]]] = {}
-    for term, earlier, later in _pairs_that_prove_leadership(statuses):
-        status_pairs_by_term.setdefault(term, []).append((earlier, later))
-    return [_claim_from(term, pairs) for term, pairs in status_pairs_by_term.items()]
-
-
-def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Claim:
-    """Summarise the evidence that a node led a term as one `Claim`.
-
-    Each pair is two successive statuses of the node as leader, since a single status may have a stale role or term.
-    """
-    first_status, second_status = status_pairs[0]
-    _, last_status = status_pairs[-1]
-    return Claim(
-        first_status.group,
-        term,
-        first_status.node,
-        kind=STATUS,
-        # A status describes some instant between its request and its answer.
-        first=(first_status.asked_at, first_status.time),
-        last=(last_status.asked_at, last_status.time),
-        count=len(status_pairs),
-        ops=(first_status.index, second_status.index),  # the events to cite; one pair is enough
-    )
-
-
-def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[int, Status, Status]]:
-    """Yield (term, earlier, later) for successive statuses of one node as the leader of the same term.
-
-    A new leader may report the old term until it commits a message, so its log must have grown between the two, if it
-    reports a log end at all. A term or log end of 0 or None means "not reported".
-    """
-    reports_log_end = any(status.end for status in statuses)
-    for earlier, later in pairwise(statuses):
-        leads_same_term = earlier.leads and later.leads and earlier.term == later.term
-        has_log_grown = (later.end or 0) > (earlier.end or 0)
-        if earlier.term and leads_same_term and (has_log_grown or not reports_log_end):
-            yield earlier.term, earlier, later
 
 
 def forgotten_term_exemption(

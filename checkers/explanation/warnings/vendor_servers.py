@@ -7,7 +7,7 @@ from typing import Final
 
 from checkers.declarations.remedy import Remedy
 from checkers.declarations.vendor_differences import FaultPattern, VendorDifferences
-from checkers.explanation.explain_verdict import command_with
+from checkers.explanation.remedy_command import command_with
 from checkers.explanation.run_changes import on_real_cluster
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect

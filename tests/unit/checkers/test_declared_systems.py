@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from checkers.checks.performance.response_times import STATE, response_times
-from checkers.checks.soundness.history_sound import unanswered_outside_faults
+from checkers.checks.soundness.unanswered_operations import unanswered_outside_faults
 from checkers.facts.facts import gather
 from checkers.history.meta import parse_meta
 from checkers.judging.judgement import judge

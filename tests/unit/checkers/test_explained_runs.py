@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner
 
 from checkers.declarations.remedy import Remedy
-from checkers.explanation.explain_verdict import command_with
+from checkers.explanation.remedy_command import command_with
 from checkers.facts.facts import gather
 from checkers.facts.machine.overload import Bottleneck, shortfall_of, shortfall_text
 from checkers.history.meta import Meta, Started

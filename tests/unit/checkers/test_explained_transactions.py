@@ -3,7 +3,7 @@
 import pytest
 
 from checkers.declarations.remedy import Remedy
-from checkers.explanation.explain_verdict import command_with
+from checkers.explanation.remedy_command import command_with
 from checkers.history.meta import Meta, Started
 from checkers.judging.judgement import judge
 from tests.unit.checkers.story import NODES

@@ -143,7 +143,7 @@ def test_a_difference_turns_valid_into_unknown_and_invalid_stays(drain, expected
 
 
 def test_a_large_run_says_that_it_was_not_recounted(tmp_path, monkeypatch):
-    monkeypatch.setattr("checkers.checks.messages.acknowledged_messages_survive.MAX_RECOUNTED", 5)
+    monkeypatch.setattr("checkers.checks.messages.recount_comparison.MAX_RECOUNTED", 5)
     verdict = verdict_with(facts_of(f"{SENT}; {ALL_READ}", tmp_path), monkeypatch)
     assert verdict.valid is Validity.VALID
     assert not verdict.record("C1").details["recounted"]

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.checks.service.follower_catch_up import catch_up_text
-from checkers.checks.soundness.history_sound import registered_at
+from checkers.checks.soundness.unanswered_operations import registered_at
 from checkers.facts.causes.weaker_promises import weaker_promises
 from checkers.facts.faults.fault_groups import groups_hit
 from checkers.facts.faults.nemesis_events import Proof
