@@ -1,6 +1,7 @@
 """The check read-as-written: do all readers see one log of each queue, in the order in which it was written?
 
-The anomalies are those of the Jepsen workload for Kafka.
+The anomalies are those of the Jepsen workload for Kafka. `contradicting_offsets`, `poll_order` and `send_order` report
+most of them, and `reader_lag` measures the readers' lag.
 """
 
 from typing import Final

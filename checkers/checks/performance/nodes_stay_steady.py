@@ -2,9 +2,9 @@
 
 Memory, open files, threads, waiting requests and latency must not grow with the number of operations (`growth.py`). No
 request may end by its timeout while the node that has its answer serves others (`response_times.py`). No node may be
-much slower than those that do the same. What a fault can explain is a note. So is what a shortage of CPUs
-explains (`CpuTimes`), and what other systems than the lab's own nodes do, such as RocketMQ releases, whose pools
-grow until they are full.
+much slower than those that do the same (`slow_peers.py`). What a fault can explain is a note (`node_findings.py`). So
+is what a shortage of CPUs explains (`CpuTimes`), and what other systems than the lab's own nodes do, such as RocketMQ
+releases, whose pools grow until they are full.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence

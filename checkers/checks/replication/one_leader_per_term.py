@@ -1,9 +1,10 @@
 """The check one-leader-per-term: does every term have one leader, and does a deposed leader stop acknowledging?
 
 Two leaders at one time are normal while an old one that is cut off has not noticed the new one, as long as their terms
-differ; that overlap is measured. Violations are two leaders in one term, a term that goes back, a vote given twice or
-forgotten, and a promise by a leader that had been replaced, or that could not have reached enough replicas (Raft,
-sections 5.2 and 5.4; election safety). Takes O(n log n) time in acknowledged sends.
+differ; `leader_overlap_times` measures that overlap. Violations are two leaders in one term, a term that goes back, a
+vote given twice or forgotten (`forgotten_terms_and_votes`), and a promise by a leader that had been replaced, or that
+could not have reached enough replicas (Raft, sections 5.2 and 5.4; election safety). Takes O(n log n) time in
+acknowledged sends.
 
 Where controllers appoint masters, terms are their epochs. Replicas do not vote there, and no answer carries its epoch.
 The check then asks whether an epoch had two masters, and whether the terms in a broker's log go back.

@@ -3,9 +3,9 @@
 It reads dumps: listings of each replica's log, record by record. In the words of Raft, the index of a record is its log
 offset in bytes, its term is an epoch (number and random id), and committed is what the strongest replica had
 acknowledged (`commit` of a dump). In a Raft group a term is its number alone, whoever led it, and every replica reports
-its own commit position. The dumps from the end of the run are compared pairwise, and every dump with the next one of
-the same node, and with what the node called committed while it ran. Replicas that only list their messages are compared
-by `compare_messages`.
+its own commit position. The dumps from the end of the run are checked singly (`log_consistency`) and compared pairwise
+(`log_matching`). Every dump is compared with the next one of the same node, and with what the node called committed
+while it ran (`undone_commits`). Replicas that only list their messages are compared by `compare_messages`.
 """
 
 from collections.abc import Sequence

@@ -2,8 +2,8 @@
 
 Rules 1 to 6 (dense indices and monotonic time; completions match; one outstanding operation a process; nothing after an
 unknown outcome; unique values; no values of another run) concern the evidence itself. If one is broken, the whole run
-is unknown, whatever the other checks found. Then the *gates* demand a minimum of activity, such as 100 acknowledged
-sends.
+is unknown, whatever the other checks found. Then the *gates* of `minimum_activity` demand a minimum of activity, such
+as 100 acknowledged sends.
 """
 
 from collections.abc import Mapping
