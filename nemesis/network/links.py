@@ -21,35 +21,50 @@ def ends_of(links: Sequence[Link]) -> list[str]:
     return list(dict.fromkeys(word for link in links for word in (link.left, link.right)))
 
 
-def target_of(word: str, hosts: Sequence[str] = ()) -> str:
-    """Return the target that the end of a link stands for: ``follower`` for ``follower-a``, and else the word."""
+def target_of(word: str) -> str:
+    """Return the target that a word of a partition stands for: ``follower`` for ``follower-a``, and else the word."""
     lettered = _LETTERED.fullmatch(word)
-    return lettered[1] if lettered and word not in hosts else word
+    return lettered[1] if lettered else word
+
+
+class CutWords:
+    """Finds the hosts that the words of one partition stand for. Followers with different letters are different
+    nodes, and one letter is the same node wherever it stands."""
+
+    def __init__(self, hosts: Sequence[str], roles: Mapping[str, RoleReport]) -> None:
+        self._hosts = hosts
+        self._roles = roles
+        self._lettered: dict[str, tuple[str, ...]] = {}
+
+    def hosts_of(self, word: str, rng: random.Random) -> tuple[str, ...]:
+        """Return the hosts of a name or a role. Raises FaultError."""
+        if word in self._hosts:
+            return (word,)
+        nodes = resolve(word, self._roles, rng) if target_of(word) == word else self._follower(word, rng)
+        return tuple(self._roles[node].host for node in nodes)
+
+    def _follower(self, word: str, rng: random.Random) -> tuple[str, ...]:
+        if word not in self._lettered:
+            taken = {node for nodes in self._lettered.values() for node in nodes}
+            free_roles = {node: report for node, report in self._roles.items() if node not in taken}
+            try:
+                self._lettered[word] = resolve(target_of(word), free_roles, rng)
+            except TargetError:
+                if not taken:
+                    raise
+                raise FaultError(f"there is no further follower for {word}") from None
+        return self._lettered[word]
 
 
 def hosts_of_ends(
     links: Sequence[Link], hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
 ) -> dict[str, tuple[str, ...]]:
-    """Return the hosts of each word in the links. A word means the same hosts in all links, and followers with
-    different letters are different nodes. Raises FaultError."""
+    """Return the hosts of each word in the links. A word means the same hosts in all links. Raises FaultError."""
     recorded_sides = dict(enumerate(recorded_choices(rng).sides))
-    free_roles = dict(roles)
+    words = CutWords(hosts, roles)
     ends: dict[str, tuple[str, ...]] = {}
     for number, word in enumerate(ends_of(links)):
-        target = target_of(word, hosts)
-        if word in hosts:
-            ends[word] = (word,)
-            continue
-        try:
-            draws = with_targets(rng, recorded_sides.get(number, ()))
-            nodes = resolve(target, roles if target == word else free_roles, draws)
-        except TargetError:
-            if len(free_roles) == len(roles) or target == word:
-                raise
-            raise FaultError(f"there is no further follower for {word}") from None
-        if target != word:
-            free_roles = {node: report for node, report in free_roles.items() if node not in nodes}
-        ends[word] = tuple(roles[node].host for node in nodes)
+        ends[word] = words.hosts_of(word, with_targets(rng, recorded_sides.get(number, ())))
     return ends
 
 

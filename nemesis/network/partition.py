@@ -13,7 +13,7 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.network import grudge
 from nemesis.network.cut_text import render_bridge, render_hosts, render_matrix, render_sides
 from nemesis.network.degraded_link import prove_deferred_links
-from nemesis.network.links import ends_of, hosts_of_ends, lost_pairs, render_links, target_of
+from nemesis.network.links import CutWords, ends_of, hosts_of_ends, lost_pairs, render_links, target_of
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request, names_in
 from nemesis.parsing.shape_parsing import Link, parse_links, parse_shape
@@ -68,7 +68,7 @@ class Partition:
         self.kind = kind
         self.asked = asked
         self._shape = shape
-        self._target_selector = word or "+".join(name for component in components for name in component)
+        self._target_selector = word or "+".join(target_of(name) for side in components for name in side)
         self._listed_sides = components
         self._links = links
         self._client_side = clients
@@ -275,8 +275,9 @@ class Partition:
         The first side is recorded as the fault's targets.
         """
         recorded_sides = dict(enumerate(recorded_choices(rng).sides))
+        words = CutWords(hosts, roles)
         sides = tuple(
-            _hosts_of_side(side, hosts, roles, with_targets(rng, recorded_sides.get(number, ())))
+            _hosts_of_side(side, words, with_targets(rng, recorded_sides.get(number, ())))
             for number, side in enumerate(self._listed_sides)
         )
         return Cut(sides[0], grudge.split(sides), sides)
@@ -393,17 +394,9 @@ def _cut_inside_each(groups: Sequence[Sequence[str]]) -> Cut:
     return Cut(targets=all_hosts, pairs=pairs, sides=tuple((host,) for host in all_hosts))
 
 
-def _hosts_of_side(
-    side: Sequence[str], hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
-) -> tuple[str, ...]:
+def _hosts_of_side(side: Sequence[str], words: CutWords, rng: random.Random) -> tuple[str, ...]:
     """Return the distinct hosts on one side of a partition, given as names or roles: ``["client-1", "leader"]``."""
-    members = []
-    for name in side:
-        if name in hosts:
-            members.append(name)
-        else:
-            members += [roles[node].host for node in resolve(name, roles, rng)]
-    return tuple(dict.fromkeys(members))
+    return tuple(dict.fromkeys(host for name in side for host in words.hosts_of(name, rng)))
 
 
 async def prove_matrix(world: World) -> Proof:
@@ -497,7 +490,7 @@ def _names_in_shape(
     The sides ``[[client-1],[leader]]`` give ("client-1",), as does the target ``client-1+leader``.
     """
     if listed_sides:
-        members = [name for side in listed_sides for name in side]
+        members = [target_of(name) for side in listed_sides for name in side]
         return names_in(text_for_errors, "+".join(members))
     if not target:
         return ()

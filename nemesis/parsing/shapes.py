@@ -133,7 +133,8 @@ SHAPES: Final = (
     ShapeWord(
         "[[a,b],[c,d]]",
         Shape.NAMED,
-        "components written out, in names or roles; a host in none of them is not cut off",
+        "components written out, in names or roles, or as follower-a and follower-b; a host in none of them is not "
+        "cut off",
         "partition:[[client-1],[leader]]",
         phrase="partition of {}",
     ),

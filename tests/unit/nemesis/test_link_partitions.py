@@ -50,6 +50,12 @@ def test_a_word_means_one_node_in_all_links_and_a_replay_keeps_it():
     assert all(lost(shape, ReplayRandom(random.Random(seed), recorded)) == {"lb", "ba"} for seed in range(9))
 
 
+def test_a_written_out_cut_has_lettered_followers_too():
+    parse("partition:[[leader,follower-a],[follower-b]]").check_names(ROLES, ["g"])
+    cuts = {frozenset(lost("[[leader,follower-a],[follower-b]]", random.Random(seed))) for seed in range(9)}
+    assert cuts == {frozenset({"lb", "bl", "ab", "ba"}), frozenset({"la", "al", "ab", "ba"})}
+
+
 def test_a_pair_has_no_second_follower():
     with pytest.raises(FaultError, match="no further follower for follower-b"):
         cut("links:follower-a>follower-b", roles={node: ROLES[node] for node in "la"})
