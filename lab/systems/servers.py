@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from lab.errors import PlanError, SetupError
 from lab.plan.system_names import SHIPPED_SYSTEMS
@@ -22,6 +23,9 @@ from lab.systems.downloads.downloading import (
 )
 from lab.systems.downloads.users_servers import linked_checksum, linked_version
 from lab.systems.toolchains.jdk import fetched_jdk, has_java
+
+NEAREST_RELEASES: Final = 3
+"""So many earlier releases, and so many later ones, are offered for one that does not exist."""
 
 
 def server_named(name: str) -> Server:
@@ -125,11 +129,29 @@ def download(system: str, version: str = "") -> Path:
     server = server_named(system)
     folder = _folder(system, version)
     if not folder.is_dir():
-        fill_cache(folder, partial(server.download, folder.name))
+        try:
+            fill_cache(folder, partial(server.download, folder.name))
+        except SetupError:
+            _refuse_unpublished(system, folder.name)
+            raise
     if _lacks_java(server, folder.name):
         fetched_jdk()
     install_library(server.module, server.requirement)
     return folder
+
+
+def _refuse_unpublished(system: str, version: str) -> None:
+    """Raise SetupError with the nearest releases if the registry answers, and lacks this one."""
+    try:
+        releases = ShippedDownload(system).published(version)
+    except SetupError:  # the error of the download says why
+        return
+    if not releases or version in releases:
+        return
+    place = releases_among([*releases, version]).index(version)
+    nearest = ", ".join(releases[max(0, place - NEAREST_RELEASES) : place + NEAREST_RELEASES])
+    origin = server_named(system).origin
+    raise SetupError(f"{system} {version} is not available ({origin}); the nearest releases are {nearest}") from None
 
 
 def _lacks_java(server: Server, version: str) -> bool:

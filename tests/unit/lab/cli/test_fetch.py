@@ -85,6 +85,17 @@ def test_a_refusal_says_why_and_leaves_nothing(go, words, code, reason):
     assert list(cache_root().glob("*")) == []
 
 
+@pytest.mark.parametrize(
+    ("version", "reason"), [("2.10.4", "nearest releases are 2.9.2, 2.10.1, 2.10.3, 2.11.0"), ("2.10.3", "no space")]
+)
+def test_a_release_that_does_not_exist_gets_the_nearest_ones(go, monkeypatch, version, reason):
+    go("echo no space; exit 1")
+    monkeypatch.setattr(
+        servers.ShippedDownload, "published", lambda *_: ["2.9.1", "2.9.2", "2.10.1", "2.10.3", "2.11.0"]
+    )
+    assert reason in " ".join(fetch("nats", version).stderr.split())
+
+
 def test_an_interrupt_during_the_start_of_a_tool_ends_the_tool(tmp_path, monkeypatch):
     started = []
 
