@@ -21,7 +21,7 @@ SLOWDOWN: Final = 1.5
 RATE_STEP: Final = 4
 """The factor by which a rate is changed if nothing tells which one is enough."""
 QUIET_SHARE: Final = 0.2
-"""No drawn fault begins in this first part of the time limit."""
+"""No drawn fault begins in this first part of the time limit, unless `nemesis.interval` is shorter."""
 SETTLING_S: Final = 3
 """The time for the sends to resume after a healing."""
 
@@ -71,7 +71,8 @@ def _later_cuts(facts: Facts, cut: RecordedFault) -> RunChange:
     over_s = (min(max(ends), facts.span.load_end) - facts.span.load_begin) / 1e9
     time_limit_s = max((over_s + SETTLING_S) / QUIET_SHARE, (facts.history.meta.time_limit_ns or 0) / 1e9)
     spec = f"{cut.kind}:{cut.asked}" if cut.asked else cut.kind
-    return RunChange(time_limit_s=math.ceil(time_limit_s), added_faults=(spec,))
+    settings = {"nemesis.interval": f"{math.ceil(over_s + SETTLING_S)}s"}
+    return RunChange(time_limit_s=math.ceil(time_limit_s), settings=settings, added_faults=(spec,))
 
 
 def _slower_pace(facts: Facts) -> str:

@@ -2,7 +2,7 @@
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from itertools import chain
 from typing import Final
@@ -12,9 +12,11 @@ from msgspec.structs import replace
 
 from checkers.results.result_warnings import ResultWarning
 from lab.batch.attempts import plan_digest
+from lab.batch.drawn_settings import key_sets, with_values_of
 from lab.batch.executors import Executor
 from lab.batch.loop import run_in_order
 from lab.batch.result_file import ResultFile
+from lab.batch.rounded_times import rounder
 from lab.batch.simulated_runs import with_listed_faults
 from lab.batch.smaller_plans import render_faults, render_size, smaller
 from lab.errors import LabBugError, LabError
@@ -94,22 +96,35 @@ class SeedSearch:
         self._first(map(plan_of, seeds), is_last)
         return trials
 
-    def shrink(self, plan: Plan, failure: SimulatedResult) -> Plan:
-        """Return the smallest plan in which a check still fails that has failed in `plan`."""
+    def shrink(self, plan: Plan, failure: SimulatedResult, base: Plan) -> Plan:
+        """Return the smallest plan in which a check still fails that has failed in `plan`, which is a variant of
+        `base`. It keeps only those drawn settings and exact times that the failure needs."""
         is_adaptive = plan.nemesis.adaptive  # its faults are within the promise only as they were drawn
-        while True:
-            listed = with_listed_faults(plan)
-            candidates = (
+
+        def first_failing(candidates: Iterable[Plan]) -> Plan | None:
+            seeded = (
                 replace(candidate, seed=(candidate.seed or 0) + turn)
-                for candidate in smaller(listed, keeps_pauses=is_adaptive and needs_pauses(listed))
-                if not any(mistakes_of(candidate)) and (not is_adaptive or keeps_operations_whole(listed, candidate))
+                for candidate in candidates
+                if not any(mistakes_of(candidate))
                 for turn in range(SHRINK_SEEDS)
             )
-            failing = self._first(candidates, lambda _, trial: not set(trial.checks).isdisjoint(failure.checks))
-            if failing is None:
-                return plan
+            return self._first(seeded, lambda _, trial: not set(trial.checks).isdisjoint(failure.checks))
+
+        def smaller_plans(listed: Plan) -> Iterator[Plan]:
+            candidates = smaller(listed, keeps_pauses=is_adaptive and needs_pauses(listed))
+            return (less for less in candidates if not is_adaptive or keeps_operations_whole(listed, less))
+
+        while (failing := first_failing(smaller_plans(with_listed_faults(plan)))) is not None:
             plan = failing
             self._show.line(f"still fails: {render_faults(plan)}; {render_size(plan)}")
+        self._show.line("leaving out the settings that do not matter, and rounding the times")
+        listed = with_listed_faults(plan)
+        for keys in key_sets(listed, base):
+            if (plainer := with_values_of(base, keys, listed)) != listed and (failing := first_failing([plainer])):
+                plan = listed = failing
+        while (failing := first_failing(rounder(listed))) is not None:
+            plan = listed = failing
+        return plan
 
     def _first(self, plans: Iterable[Plan], is_wanted: Callable[[Plan, SimulatedResult], bool]) -> Plan | None:
         """Try plans in their order, and return the first whose result `is_wanted`. Stored results are those of the

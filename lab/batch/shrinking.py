@@ -15,17 +15,17 @@ from functools import partial
 from pathlib import Path
 from typing import Final, Protocol
 
-from checkers.safe_files import is_inside, replace_file
+from checkers.safe_files import is_inside
 from checkers.text.formatting import many
-from checkers.text.passwords import has_secret
 from lab.batch.attempts import Attempts, plan_digest
+from lab.batch.portable_plans import store_portable
 from lab.batch.repeatable_plans import repeatable_plan, with_hit_nodes
+from lab.batch.rounded_times import rounder
 from lab.batch.same_failure import Ending, failure_of
 from lab.batch.smaller_plans import render_faults, render_size, render_step, smaller
 from lab.errors import ExitCode, PlanError, UnprovenError, deferred_write_error
 from lab.plan.duration import Duration
 from lab.plan.plan import Plan
-from lab.plan.planfile import write_plan
 from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.stages.checking.checked_plan import resolve
@@ -87,19 +87,20 @@ class Shrinking:
         self._fails_rarely = fails_rarely  # whether some accepted plan has also passed
 
     def smallest(self, plan: Plan) -> Plan:
-        """Return the smallest plan that still fails, or the smallest so far when the time limit is reached.
+        """Return the smallest plan that still fails, with rounded times; or the smallest so far when the time is up.
 
         The result has run often enough to measure its failure rate, unless the time was up. Raises UnprovenError if
         `plan` itself does not fail again.
         """
         accepted = [plan]
         try:
-            if self._first_failing(self._candidates(plan)[:2]) is None and not self._reproduces(plan):
+            if self._first_failing(_valid(self._smaller_plans(plan))[:2]) is None and not self._reproduces(plan):
                 raise UnprovenError("it does not fail again")
             while True:
-                while (smaller_plan := self._first_failing(self._candidates(accepted[-1]))) is not None:
-                    accepted.append(smaller_plan)
-                    self._keep(smaller_plan)
+                for variants in (self._smaller_plans, rounder):
+                    while (simpler := self._first_failing(_valid(variants(accepted[-1])))) is not None:
+                        accepted.append(simpler)
+                        self._keep(simpler)
                 if not self._measure_rate(accepted[-1]):
                     continue  # plans that were rejected after one passed run may still fail
                 if not self._failed_only_once(accepted[-1]):
@@ -112,10 +113,6 @@ class Shrinking:
             self.ran_out_of_time = True
             self._say("time is up: this is the smallest plan so far; the same command continues the search")
             return accepted[-1]
-
-    def _candidates(self, plan: Plan) -> list[Plan]:
-        """Return the smaller variants of a plan that are valid plans."""
-        return [smaller_plan for smaller_plan in self._smaller_plans(plan) if not any(mistakes_of(smaller_plan))]
 
     def _first_failing(self, plans: Sequence[Plan]) -> Plan | None:
         """Return the first plan that fails, or None. Carries out only as many runs as the decision needs."""
@@ -176,6 +173,10 @@ class Shrinking:
         self._runs.make(plans)
 
 
+def _valid(plans: Iterable[Plan]) -> list[Plan]:
+    return [plan for plan in plans if not any(mistakes_of(plan))]
+
+
 def shrink(
     path: Path,
     out: Path | None,
@@ -204,9 +205,8 @@ def shrink(
     made = folder.path / OUTCOMES_FILE
 
     def keep(kept: Plan) -> None:
-        text = f"# Written by `lab shrink`.\n{write_plan(kept)}"
         with deferred_write_error():
-            replace_file(file, text.encode(), is_named=to is not None, is_private=has_secret(text))
+            store_portable(file, kept, heading="# Written by `lab shrink`.\n", is_named=to is not None)
 
     with Attempts(made, runs, failure, resolve(plan).versions, show) as attempts:
         if len(attempts):

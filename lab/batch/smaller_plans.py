@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from checkers.history.lab_events import Wait
 from checkers.history.meta import Gates
 from checkers.text.formatting import many
+from lab.batch.rounded_times import in_milliseconds
 from lab.plan.duration import NS_PER_S, Duration
 from lab.plan.fault_tables import REACTIONS, command_keys
 from lab.plan.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
@@ -70,7 +71,7 @@ def smaller(plan: Plan, *, keeps_pauses: bool = False) -> Iterator[Plan]:
 
     `keeps_pauses` is for faults that a system promises to survive only if it has recovered from the one before.
     """
-    plan = _without_raised_gates(plan)
+    plan = in_milliseconds(_without_raised_gates(plan))
     if episodes_of(plan):
         yield from _fewer_episodes(plan)
         yield from fewer_clients(plan)

@@ -69,7 +69,7 @@ _RUN_SECTIONS = {
     "The cluster": "--system --version --mode --set --replicas --groups --namesrvs --role --proxies --latency "
     "--cluster --topic",
     "The load": "--workload --rate --clients --time-limit --client --client-version --route-poll",
-    "Faults and checks": "--nemesis --upgrade-to --seed --checker --monitor --monitor-alarm",
+    "Faults and checks": "--nemesis --interval --upgrade-to --seed --checker --monitor --monitor-alarm",
     "Comparing several runs": "--vary --cuts --seeds --jobs --scheduler --fresh --csv",
     "Output": "--out --verbose --json",
     "How to run": "--simulated --dry-run --offline --sudo --yes",
@@ -162,6 +162,7 @@ def _check_plan(plan: Path | None, **asked: Any) -> None:
     metavar="FAULT[:TARGET]",
     help="Draw faults from these, which may be your own FILE.py; may be repeated.",
 )
+@click.option("--interval", metavar="TIME", help="The mean time from one drawn fault to the next (15s by default).")
 @click.option(
     "--checker",
     "checkers",

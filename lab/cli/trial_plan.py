@@ -36,8 +36,10 @@ from lab.apps.programs.untried import Obstruction, StatusPlan, TrialScope
 from lab.cli.run_and_judge import tables_to_run
 from lab.errors import PlanError
 from lab.plan.duration import Duration
+from lab.plan.fault_pace import least_count
 from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import Plan
+from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import plan_tables, stands_for_default_plan
 from lab.plan.schedules.faults import fault_schedule
 from lab.plan.topology import has_effect
@@ -67,7 +69,7 @@ def planned_trial(
             tables.pop("nemesis", None)
         if event:
             tables.pop("fault", None)
-    tables = with_proxy(tables)
+    tables = _with_few_faults(with_proxy(tables))
     checked, _ = checked_trial(tables, source, application)
     if changes := _settings_for_consumers(checked.plan, application):
         tables = with_changes(tables, changes)
@@ -96,6 +98,15 @@ def planned_trial(
     elif scope.claims.to_answer_weakly and path is None and not _chooses_brokers(options):
         status_plan = _status_plan(*_tables_with(scope.claims.to_answer_weakly, options), application)
     return faulted, source, replace(scope, status_plan=status_plan)
+
+
+def _with_few_faults(tables: dict[str, Any]) -> dict[str, Any]:
+    """Return the tables with the least count of random faults, unless they set an interval. A longer trial then has
+    longer outages, in which a program's retries run out."""
+    plan, _ = plan_from_tables(tables)
+    if plan.nemesis.interval is None or "nemesis.interval" in plan.written.paths:
+        return tables
+    return tables | {"nemesis": {**tables["nemesis"], "count": least_count(plan)}}
 
 
 def _settings_for_consumers(plan: Plan, application: Application) -> dict[str, str]:

@@ -6,6 +6,7 @@ from typing import Final, final
 from nemesis.parsing import durations
 
 NS_PER_S: Final = durations.NS_PER_S
+_RANGE: Final = re.compile(r"(\d+(?:\.\d+)?[a-z]*) ?(?:\.\.|-|to) ?(\d+(?:\.\d+)?[a-z]+)")
 
 
 class DurationError(ValueError):
@@ -30,6 +31,8 @@ class Duration:
             raise DurationError(f"{value!r} is not a length of time; write for example 30s or 250ms")
         text = str(value).strip() if isinstance(value, int | float | str) else ""
         ns = durations.nanoseconds_of(f"{text}s" if re.fullmatch(durations.NUMBER, text) else text)
+        if ns is None and (ends := _RANGE.fullmatch(text)):
+            raise DurationError(f"{value!r} is a range; write one length of time, such as {ends[1]} or {ends[2]}")
         if ns is None:
             raise DurationError(f"{value!r} is not a length of time; write for example 30s, 250ms or 2m")
         return cls(ns)

@@ -31,6 +31,9 @@ LONGEST_GATE_WAIT: Final = Duration.seconds(180)
 DISK_IN_USE: Final = Duration.seconds(10)
 SERVING: Final = Duration.seconds(3)
 """A cluster serves when every group has acknowledged sends for so long."""
+EVERY: Final = ",every="
+USUAL_INTERVAL: Final = Duration.seconds(15)
+SHORTEST_INTERVAL: Final = Duration.seconds(2)
 
 
 class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
@@ -173,12 +176,21 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     count: Annotated[
         int,
         Meta(ge=0, le=1000),
-        key_doc(
-            "how many are drawn; time_limit must have room for them", 3, without="as many as are listed, two at least"
-        ),
+        key_doc("how many are drawn; time_limit must have room for them", 3, without="as interval says"),
     ] = 0
+    interval: Annotated[
+        Duration | None,
+        key_doc(
+            "the mean time from the beginning of one fault to that of the next; a short run still gets as many as are "
+            "listed, and two at least",
+            "30s",
+            least=SHORTEST_INTERVAL,
+            without=f"{USUAL_INTERVAL}, if all faults [can recur](../experiments.md#random-faults)",
+        ),
+    ] = None
     lasting: Annotated[
-        Duration | None, key_doc("how long each lasts", "4s", without="a share of the time limit, or until a failover")
+        Duration | None,
+        key_doc("how long each lasts", "4s", without="60 % of the time between two faults, or until a failover"),
     ] = None
     overlap: Annotated[bool, key_doc("whether a fault may begin before the last one is healed", True)] = False
     adaptive: Annotated[

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Final
 import msgspec
 
 from lab.plan.duration import Duration, DurationError
+from lab.plan.fault_pace import with_usual_interval
 from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import (
     CONTROLLER,
@@ -53,7 +54,7 @@ def plan_from_tables(tables: Mapping[str, Any]) -> tuple[Plan, list[Mistake]]:
     tables = _as_stored(as_meant(tables))
     plan = _read_struct(Plan, _by_mode(_by_system(tables)), (), mistakes)
     assert isinstance(plan, Plan)
-    return msgspec.structs.replace(plan, written=written_keys(tables)), mistakes
+    return with_usual_interval(msgspec.structs.replace(plan, written=written_keys(tables))), mistakes
 
 
 def place_text(place: Place) -> str:

@@ -111,6 +111,10 @@ def tables_to_check(plan: Plan) -> dict[str, Any]:
 def write_plan(plan: Plan, *, is_complete: bool = False) -> str:
     """Return the plan as TOML text that means the same. A plan that was checked or ``is_complete`` gets all values in
     force. For a system with a system file, RocketMQ's unset keys are left out."""
+    return tables_text(_long_tables(plan, is_complete=is_complete))
+
+
+def _long_tables(plan: Plan, *, is_complete: bool = False) -> dict[str, Any]:
     tables = plan_tables(plan) if plan.versions or is_complete else tables_to_check(plan)
     if plan.cluster.nodes == (1,) and not plan.sets("drain.recover_within"):
         tables["drain"]["recover_within"] = None  # the run shortens it if the only node has lost its topic
@@ -123,12 +127,22 @@ def write_plan(plan: Plan, *, is_complete: bool = False) -> str:
     tables["files"] = tables["files"] or None
     tables["from_experiment"] = plan.from_experiment or None
     tables["save_cpu"] = plan.save_cpu or None
-    return tables_text(tables if plan.aging != Plan().aging else tables | {"aging": None})
+    return dict(_without_none(tables if plan.aging != Plan().aging else tables | {"aging": None}))
 
 
 def write_short_plan(plan: Plan) -> str:
-    """Return the plan as TOML text for people: without the keys that have their defaults, except the cluster's size
-    and those written keys that a run would choose otherwise."""
+    """Return the `short_tables` of a plan as TOML text, for people."""
+    return short_text(short_tables(plan))
+
+
+def short_text(tables: Mapping[str, Any]) -> str:
+    """Return `tables_text` without the heading of a table [judge] that has only further tables."""
+    return tables_text(tables).replace("[judge]\n\n[judge.", "[judge.")
+
+
+def short_tables(plan: Plan) -> dict[str, Any]:
+    """Return the tables of a plan without the keys that have their defaults, except the cluster's size and those
+    written keys that a run would choose otherwise."""
     tables = plan_tables(plan)
     kept = {key: tables["cluster"][key] for key in ("system", "mode", "replicas") if tables["cluster"][key]}
     defaults = plan_tables(plan_from_tables({"cluster": kept})[0])
@@ -137,9 +151,14 @@ def write_short_plan(plan: Plan) -> str:
     for table, key in _FITTED_KEYS:
         if plan.sets(f"{table}.{key}"):
             short.setdefault(table, {})[key] = tables[table][key]
-    short["fault"] = [{key: value for key, value in step.items() if value} for step in tables["fault"]] or None
-    text = tables_text(short).replace("[judge]\n\n[judge.", "[judge.")
-    return text if plan_from_tables(_without_none(short))[0] == plan else write_plan(plan)
+    short["fault"] = [_short_step(step) for step in tables["fault"]] or None
+    short = _without_none(short)
+    return short if plan_from_tables(short)[0] == plan else _long_tables(plan)
+
+
+def _short_step(step: Mapping[str, Any]) -> dict[str, Any]:
+    is_at_once = (step["after"] or step["during"]) and step["at"] == "0s"
+    return {key: value for key, value in step.items() if value and not (key == "at" and is_at_once)}
 
 
 def _without_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:

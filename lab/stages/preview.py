@@ -14,8 +14,7 @@ from lab.plan.plan import Plan
 from lab.plan.planfile import plan_tables, write_plan
 from lab.plan.schedules.faults import FaultPlan, fault_schedule
 from lab.plan.topology import Topology, topology_of
-from lab.stages.checking.checked_plan import check_tables, plan_to_show, seed_of, with_time_for_distance
-from lab.stages.checking.cpu_savings import with_paced_polls
+from lab.stages.checking.checked_plan import check_tables, plan_to_show, seed_of, with_fitted_load
 from lab.stages.checking.drawn_groups import drawn_group_warnings
 from lab.stages.checking.faults import impossible_faults
 from lab.stages.checking.reachable_gates import gate_warnings, refuse_unreachable_gates
@@ -34,7 +33,7 @@ def checked_preview(tables: Mapping[str, Any], source: ParsedToml, *, as_json: b
     plan = result.compose_plan or plan_to_show(tables, source)  # the former only for a docker-compose file
     refuse_unreachable_gates(plan)
     remarks = [*render_foreign_programs(plan), *result.remarks, *gate_warnings(plan)]
-    plan, _ = with_time_for_distance(with_paced_polls(driver_of(plan).with_usual_routing(plan)))
+    plan, _ = with_fitted_load(plan)
     return preview(plan, as_json=as_json, missing=result.missing, remarks=remarks)
 
 

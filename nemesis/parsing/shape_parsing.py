@@ -42,6 +42,9 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
     """
     if asked.startswith("["):
         return Shape.NAMED, "", _parse_listed_sides(text, asked)
+    if not asked:
+        message = f"{text}: name a shape, as in partition:halves or partition:isolate-leader; only --nemesis draws one"
+        raise CatalogueError(message)
     name, _, target = asked.partition(":")
     if name in _UNTARGETED_SHAPES:
         _check_no_target(text, name, target)
@@ -72,7 +75,7 @@ def _reject_target_as_shape(text: str, name: str) -> None:
 def _unknown_shape_error(text: str, name: str) -> CatalogueError:
     """Return the error for an unknown shape of a partition, which suggests the known ones."""
     known = [*SHAPES, *_UNTARGETED_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
-    return unknown_word(text, "partition", name or "(none)", known)
+    return unknown_word(text, "partition", name, known)
 
 
 def _isolated_target(text: str, shape_name: str) -> str:

@@ -1,6 +1,7 @@
 """The sentences that say what a search has tested, and what it has not."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
+from typing import Final
 
 from checkers.text.formatting import listed, many
 from lab.batch.real_search.coverage import SituationCoverage, WorkloadCoverage
@@ -8,20 +9,23 @@ from lab.batch.real_search.result import RealSearchResult
 from lab.batch.real_search.storage_coverage import USES
 from lab.stages.results.known_defects import category_noun_of
 
+UNDRAWN: Final = "not drawn yet, or only in runs without a verdict"
+NO_CONSUMERS: Final = "Consumers, their offsets and their acknowledgements were not tested"
+
 
 def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
-    """Yield rows of a label and a text that say which fault situations and workloads a search has tested, and which
-    not."""
+    """Yield the terminal's rows of a label and a text: which fault situations and workloads a search has tested, and
+    which others it could have. Only the page lists what does not apply to the system."""
     situations = result.tried.situations
     workloads = result.tried.workloads
-    absent = [situation for situation in situations if not situation.runs]
+    absent = [situation for situation in situations if not situation.runs and not situation.left_out]
+    undrawn = ", ".join(workload.name for workload in workloads if not workload.runs and not workload.left_out)
     texts_by_label = {
         "occurred": [f"{one.title} ({many(one.runs, 'run')})" for one in situations if one.runs],
-        "never": [f"{one.title} ({render_absence(one)})" for one in absent if not one.left_out],
-        "left out": _lines_by_reason((one.id, one.left_out) for one in absent if one.left_out),
+        "never": [f"{one.title} ({render_absence(one)})" for one in absent],
         "workloads": [_render_workload_runs(one) for one in workloads if one.runs],
-        "not run": _lines_by_reason((one.name, render_omission(one)) for one in workloads if not one.runs),
-        "limits": list(limit_sentences(result)),
+        "not run": [f"{undrawn}: {UNDRAWN}"] if undrawn else [],
+        "limits": list(_limits_of_runs(result)),
     }
     for label, texts in texts_by_label.items():
         for text in texts:
@@ -38,20 +42,31 @@ def render_absence(situation: SituationCoverage) -> str:
 
 def render_omission(workload: WorkloadCoverage) -> str:
     """Render why a workload has no run with a verdict."""
-    return workload.left_out or "not drawn yet, or only in runs without a verdict"
+    return workload.left_out or UNDRAWN
 
 
 def limit_sentences(result: RealSearchResult) -> Iterator[str]:
-    """Yield what else the search has not tested: consumers, uses of the store, checks, large messages, and faults
-    that it stopped drawing."""
+    """Yield for the page what else the search has not tested, including features that the system may lack."""
     tried = result.tried
-    if result.subject.sends_messages and not any(workload.with_consumers for workload in tried.workloads):
-        reason = f": {tried.why_no_consumers}" if tried.why_no_consumers else ""
-        yield f"Consumers, their offsets and their acknowledgements were not tested{reason}."
+    if result.subject.sends_messages and tried.why_no_consumers and not _had_consumers(result):
+        yield f"{NO_CONSUMERS}: {tried.why_no_consumers}."
     if result.subject.sends_messages and (unseen := [USES[use] for use, runs in tried.uses.items() if not runs]):
         yield f"Never seen in a run with a verdict: {listed(unseen)}."
     if idle_checks := [name for name, runs in tried.checks.items() if not runs]:
         yield f"Checks that never ran or judged nothing: {', '.join(idle_checks)}. `lab show CHECK` describes each."
+    yield from _limits_of_runs(result)
+
+
+def _had_consumers(result: RealSearchResult) -> bool:
+    return any(workload.with_consumers for workload in result.tried.workloads)
+
+
+def _limits_of_runs(result: RealSearchResult) -> Iterator[str]:
+    """Yield what the system has, and the runs have lacked: consumers, large messages, and faults that the search
+    stopped drawing."""
+    tried = result.tried
+    if result.subject.sends_messages and not tried.why_no_consumers and not _had_consumers(result):
+        yield f"{NO_CONSUMERS}."
     if tried.refused_message_bytes:
         yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
     for fault, defect in tried.dropped_faults.items():
@@ -71,11 +86,3 @@ def _render_workload_runs(workload: WorkloadCoverage) -> str:
     if workload.with_retries:
         parts.append(f"{workload.with_retries} with retries")
     return ", ".join(parts)
-
-
-def _lines_by_reason(names_with_reasons: Iterable[tuple[str, str]]) -> list[str]:
-    """Return one line such as "a, b: reason" for each distinct reason."""
-    names: dict[str, list[str]] = {}
-    for name, reason in names_with_reasons:
-        names.setdefault(reason, []).append(name)
-    return [f"{', '.join(alike)}: {reason}" for reason, alike in names.items()]

@@ -20,6 +20,7 @@ from checkers.results.result_warnings import SharedWarning, shared_warnings
 from checkers.results.summary import LoggedKind
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_tables
+from lab.batch.portable_plans import own_files, portable_text
 from lab.batch.real_search.coverage import (
     Scope,
     SituationCoverage,
@@ -36,10 +37,9 @@ from lab.batch.real_search.search_runs import SearchRun
 from lab.batch.real_search.storage_coverage import USES
 from lab.errors import ExitCode
 from lab.plan.plan import Load, Plan
-from lab.plan.planfile import value_text, write_short_plan
+from lab.plan.planfile import value_text
 from lab.plan.schedules.admin_operations import operations_among
 from lab.plan.schedules.tolerated_faults import Envelope, Reach
-from lab.plan.system_names import is_system_file
 
 
 def settings_of(plan: Plan) -> dict[str, str]:
@@ -71,6 +71,7 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
     is_own_build: bool = False  # the user has named the server by a path
     spared: str = ""  # a clause, if the assumptions keep faults away from the leader or from the power
     no_failover: tuple[str, ...] = ()  # lines, if the settings rule out every failover
+    inapplicable: tuple[str, ...] = ()  # those of the assumptions that only say what the system lacks
     system_file: str = ""  # the name of the user's system file or compose file, if the plan has one
     workload_file: str = ""  # likewise that of the user's workload
     sends_messages: bool = True
@@ -267,7 +268,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         configuration=shown.configuration,
         timeline=shown.timeline,
         unusual_log_lines=tuple(unusual[:SHOWN_LINES]),
-        plan_text=write_short_plan(_with_files_beside(group.plan)),
+        plan_text=portable_text(group.plan, folder, own_files(group.plan)),
         plan=str(folder / f"{name}.toml"),
         markdown=str(folder / f"{name}.md"),
         folder=shown.folder,
@@ -298,15 +299,6 @@ def _load_sentence(load: Load) -> str:
         consumers = f", and {many(load.consumers, 'consumer')} in each group handled them" if load.consumes else ""
         return f"{sends}{workload}{consumers}."
     return f"{clients} called up to {load.rate:,} operations of the workload {Path(load.workload).name} a second."
-
-
-def _with_files_beside(plan: Plan) -> Plan:
-    """Return the plan for the search's folder, which has copies of the user's system file and workload. A compose
-    file stays where it is, since it needs its folder and may hold passwords."""
-    plan = replace(plan, load=replace(plan.load, workload=Path(plan.load.workload).name))
-    if not is_system_file(plan.cluster.system):
-        return plan
-    return replace(plan, cluster=replace(plan.cluster, system=Path(plan.cluster.system).name))
 
 
 def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -243,7 +243,7 @@ def render_text(result: RealSearchResult) -> str:
         *(("accepted", render_accepted(finding)) for finding in result.accepted),
         *tried_rows(result.tried),
         *(("no verdict", render_doubt(doubt)) for doubt in result.tried.doubts),
-        *(("assumed", sentence) for sentence in result.subject.assumptions),
+        *(("assumed", text) for text in result.subject.assumptions if text not in result.subject.inapplicable),
         ("page", result.page),
     ]
     return "\n".join(map(visible_line, [*lines, "", *_labelled([*coverage_rows(result)]), "", *_labelled(rows)]))

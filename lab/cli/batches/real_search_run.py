@@ -17,6 +17,7 @@ from lab.batch.admission import Demand
 from lab.batch.attempts import plan_digest, short_digest
 from lab.batch.executors import DaskExecutor, LocalExecutor, run_on_worker
 from lab.batch.plan_demand import plan_demand
+from lab.batch.portable_plans import own_files
 from lab.batch.real_search.coverage import Scope
 from lab.batch.real_search.examined_run import examine
 from lab.batch.real_search.failovers import change_for_failover, has_failover, render_no_failover
@@ -184,7 +185,7 @@ def _keeps_written_schedule(tables: Mapping[str, Any], show: Show) -> bool:
         return False
     nemesis = plan.nemesis
     written = tables.get("nemesis", {})
-    keys = [key for key in ("count", "overlap", "adaptive") if key in written]
+    keys = [key for key in ("count", "interval", "overlap", "adaptive") if key in written]
     if nemesis.adaptive:
         keys = [key for key in keys if key != "adaptive" and written[key]]
     if not keys:
@@ -283,14 +284,8 @@ def _demand(checked: CheckedPlan) -> Demand:
 
 
 def _users_sources(plan: Plan) -> dict[str, bytes]:
-    """Return the content of the user's system file and workload file by their names, as far as the plan has them."""
-    driver = driver_of(plan)
-    sources = {}
-    if (system := driver.kept_file(plan)) is not None:
-        sources[Path(plan.cluster.system).name] = system
-    if plan.load.has_workload_file and (workload := driver.workload(plan)) is not None:
-        sources[Path(plan.load.workload).name] = workload.file.source
-    return sources
+    """Return the content of the user's own Python files by their names."""
+    return {file.name: file.read_bytes() for file in own_files(plan)}
 
 
 def _possible_here(envelope: Envelope, base: Plan) -> Envelope:
@@ -348,6 +343,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         nodes=sum(cluster.nodes),
         settings=settings_of(checked),
         assumptions=(AS_WRITTEN,) if envelope is None else envelope.assumptions,
+        inapplicable=() if envelope is None else envelope.inapplicable,
         spared="" if envelope is None else spared_by(envelope),
         versions=checked.versions,
         command=command,

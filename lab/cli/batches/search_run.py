@@ -14,6 +14,7 @@ from checkers.results.result_warnings import SharedWarning, shared_warnings
 from checkers.text.escaping import clipped, visible_line
 from lab.batch.admission import simulations_at_once
 from lab.batch.attempts import digest_with_files, plan_digest, short_digest
+from lab.batch.portable_plans import store_portable
 from lab.batch.process import run_once
 from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import CRASHED, FAILURES, SeedSearch, SimulatedResult, render_counts
@@ -25,7 +26,7 @@ from lab.plan.duration import Duration
 from lab.plan.mistakes import OPTIONS, ParsedToml
 from lab.plan.other_system import with_default_release
 from lab.plan.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
-from lab.plan.planfile import stands_for_default_plan, store_plan, write_plan
+from lab.plan.planfile import stands_for_default_plan
 from lab.recording.rundir import SEARCH
 from lab.show import progress_display
 from lab.stages.checking.checked_plan import plan_of_tables
@@ -139,7 +140,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     def finding(plan: Plan, trial: SimulatedResult, name: str, reason: str) -> FailedSeed:
         file = folder / f"{name}.toml"
         with deferred_write_error():
-            store_plan(file, write_plan(plan))
+            store_portable(file, plan)
         checks = tuple(map(name_of, trial.checks))
         return FailedSeed(plan.seed or 0, trial.verdict, checks, reason, shlex.join(["lab", "run", str(file)]))
 
@@ -167,7 +168,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
                 plan = plan_of(failure.seed)
                 if options.shrink:
                     show.line(f"shrinking seed {failure.seed}: {render_size(plan)}")
-                    plan = search.shrink(plan, failure)
+                    plan = search.shrink(plan, failure, base)
                     size = f"{render_faults(with_listed_faults(plan))}; {render_size(plan)}"
                     result.smallest = finding(plan, failure, f"seed-{failure.seed}-smallest", size)
                 if options.real:

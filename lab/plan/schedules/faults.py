@@ -3,8 +3,9 @@
 The nodes that a fault hits are chosen when it is injected, by their roles.
 """
 
+import random
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -12,9 +13,11 @@ from msgspec import structs
 
 from lab.errors import PlanError
 from lab.plan.duration import Duration
-from lab.plan.fault_tables import OF_DISKS, REACTIONS, parse_command
+from lab.plan.fault_pace import SLOT_FILL, slots_of
+from lab.plan.fault_tables import EVERY, OF_DISKS, REACTIONS, parse_command
 from lab.plan.fault_tables import spec_of as spec_of
 from lab.plan.plan import FaultStep, Plan
+from lab.plan.schedules.partition_shapes import shaped_faults
 from lab.plan.schedules.randomness import random_stream
 from lab.plan.synonyms import nearest
 from nemesis.catalogue import CatalogueError, effects_of, kind_of, parse
@@ -25,14 +28,7 @@ from nemesis.timing.prerequisites import USUAL_CAUSES, causes, may_disturb_nodes
 TIMER_MARGIN_S: Final = 10.0
 """The time beyond a system's longest timer in which a group must show that it serves."""
 
-
-QUIET_SHARE: Final = 0.2  # part of the load phase that stays without faults at its beginning, and again at its end
-QUIET_MIN: Final = Duration.seconds(2)
-SLOT_MIN: Final = Duration.seconds(2)
 LASTING_SHARE: Final = 0.6  # part of its time slot that a fault lasts
-SLOT_FILL: Final = 0.8  # the largest part, so that a fault is healed before the next one begins
-FAULTS_BY_DEFAULT: Final = 2
-EVERY: Final = ",every="
 EVERY_MIN: Final = Duration.seconds(1)
 
 
@@ -194,19 +190,6 @@ def again(fault: FaultPlan, every_ns: int | None) -> list[FaultPlan]:
     ]
 
 
-def wanted_and_possible(plan: Plan) -> tuple[int, int]:
-    """Return how many random faults the plan asks for, and how many fit into its time; (0, 0) if it asks for none."""
-    nemesis = plan.nemesis
-    if not nemesis.faults or nemesis.adaptive:
-        return 0, 0
-    wanted = nemesis.count or max(FAULTS_BY_DEFAULT, len(nemesis.faults))
-    return wanted, max(1, (plan.time_limit.ns - 2 * _quiet_ns(plan)) // SLOT_MIN.ns)
-
-
-def _quiet_ns(plan: Plan) -> int:
-    return max(QUIET_MIN.ns, int(plan.time_limit.ns * QUIET_SHARE))
-
-
 def drawn_faults(plan: Plan, seed: int) -> list[FaultPlan]:
     """Return the faults that are drawn at random from the plan's list. Raises PlanError if a repetition makes no
     sense."""
@@ -214,23 +197,27 @@ def drawn_faults(plan: Plan, seed: int) -> list[FaultPlan]:
     if not nemesis.faults or nemesis.adaptive:
         return []
     rng = random_stream(seed, "faults")
-    limit = plan.time_limit.ns
-    quiet = _quiet_ns(plan)
-    span = limit - 2 * quiet
-    count = min(wanted_and_possible(plan))
-    slot = span // count
+    slots = slots_of(plan)
+    quiet, span, slot = slots.first_ns, slots.span_ns, slots.length_ns
     wanted_ns = nemesis.lasting.ns if nemesis.lasting else int(slot * LASTING_SHARE)
     lasting = min(wanted_ns, span if nemesis.overlap else int(slot * SLOT_FILL))
-    remaining: list[str] = []
+    entries = _in_rounds(nemesis.faults, rng)
+    shape_rng = random_stream(seed, "shapes")
+    specs = {entry: _in_rounds(shaped_faults(entry, plan.cluster), shape_rng) for entry in nemesis.faults}
     drawn = []
-    for number in range(count):
-        if not remaining:
-            remaining = rng.sample(nemesis.faults, len(nemesis.faults))
+    for number in range(slots.count):
+        spec = next(specs[next(entries)])
         slack = slot if nemesis.overlap else slot - lasting
         at_ns = min(quiet + number * slot + int(rng.uniform(0, 0.5) * slack), quiet + span - lasting)
-        fault = FaultPlan(f"f{len(plan.fault) + number + 1}", remaining.pop(), at_ns, at_ns + lasting, is_drawn=True)
+        fault = FaultPlan(f"f{len(plan.fault) + number + 1}", spec, at_ns, at_ns + lasting, is_drawn=True)
         drawn += again(replace(fault, may_grow=not nemesis.lasting and EVERY not in fault.spec), None)
     return drawn
+
+
+def _in_rounds(choices: Sequence[str], rng: random.Random) -> Iterator[str]:
+    """Yield all choices in a random order, again and again."""
+    while True:
+        yield from reversed(rng.sample(choices, len(choices)))
 
 
 # --- Arranges random faults so that one with a prerequisite, such as an election, meets the fault that causes it. Pure.

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 from lab.errors import PlanError
 from lab.plan.aging_table import AgingSigns
 from lab.plan.duration import Duration
+from lab.plan.fault_tables import EVERY, spec_of
 from lab.plan.plan import NOISE, Nemesis, Plan
 from lab.plan.schedules.admin_operations import Operation, drawn_operations, is_operation, with_promotion_keys
 from lab.plan.schedules.aged_plans import aged, batch_bytes, drawn_milestone, fitting_sizes, milestone_for_copy
-from lab.plan.schedules.faults import EVERY, spec_of
 from lab.plan.schedules.randomness import random_stream
 from lab.plan.schedules.tolerated_faults import SLOW_DISK, Envelope
 from lab.plan.topology import topology_of

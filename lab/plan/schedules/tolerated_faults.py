@@ -73,6 +73,14 @@ class Envelope:
         of_faults = (f"{listed(nouns).capitalize()} {rule}." for rule, nouns in rules.items())
         return (*self.premises, *of_faults, *(operation.rule for operation in self.operations))
 
+    @property
+    def inapplicable(self) -> tuple[str, ...]:
+        """Those of the `assumptions` that name faults and operations which the system does not support."""
+        lacking = {*self.claims.untried_faults, *(() if self.fails_over else ("transfer",))}
+        left_out = {family: reason for family, reason in self.left_out.items() if kind_of(family) not in lacking}
+        applicable = replace(self, left_out=left_out, refused_operations={}).assumptions
+        return tuple(sentence for sentence in self.assumptions if sentence not in applicable)
+
 
 def family_of(fault: str) -> str:
     """Return the key under which an envelope has a fault: its kind, but a disk that is only slow loses nothing."""

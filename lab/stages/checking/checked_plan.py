@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan.duration import Duration
+from lab.plan.fault_pace import interval_remarks
 from lab.plan.mistakes import Mistake, ParsedToml, independent_mistakes, refusal
 from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
@@ -111,7 +112,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = with_located_system(driver_of(plan).with_needs(with_fault_needs(plan)), source)
+    plan = with_located_system(with_needs(plan), source)
     # With the digest that a stored plan has, the checks would take its system file for loaded, and call it.
     versions = {name: version for name, version in plan.versions.items() if name != DIGEST_KEY}
     refuse_mistakes(replace(plan, versions=versions), unread, source, tables)
@@ -137,7 +138,7 @@ def _checked(
     as_written = plan
     bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, driver.declared_settings())
-    plan = with_located_system(driver.with_roles(driver.with_needs(with_fault_needs(plan)), source), source)
+    plan = with_located_system(driver.with_roles(with_needs(plan), source), source)
     added = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}
     about_services: list[str] = []
     if driver.survey is not None:
@@ -150,7 +151,7 @@ def _checked(
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
     plan = driver.with_possible_load(resolve(plan))
-    plan, about_distance = with_time_for_distance(with_paced_polls(driver.with_usual_routing(plan)))
+    plan, about_distance = with_fitted_load(plan)
     if plan.nemesis.adaptive:
         if outside := [*outside_envelope(plan)]:
             raise refusal(outside, source, tables)
@@ -163,9 +164,21 @@ def _checked(
     caveats += drawn_group_caveats(plan)
     remarks = roll_remarks(plan)
     remarks += about_distance
+    remarks += interval_remarks(plan)
     remarks += substitution_remarks(source.system_word, plan.cluster.system, plan.cluster.version)
     remarks = [*bare_times, *_doubts(plan), *remarks]
     return CheckedPlan(_CHECKER, plan, remarks, about_services, origins, caveats, ignored)
+
+
+def with_needs(plan: Plan) -> Plan:
+    """Return the plan with the values that its faults and its system need for the keys that it leaves out."""
+    return driver_of(plan).with_needs(with_fault_needs(plan))
+
+
+def with_fitted_load(plan: Plan) -> tuple[Plan, list[str]]:
+    """Return the plan with the routing, the polls and the timeout that fit its cluster, unless it sets them, and
+    remarks on these."""
+    return with_time_for_distance(with_paced_polls(driver_of(plan).with_usual_routing(plan)))
 
 
 def refuse_mistakes(

@@ -8,10 +8,9 @@ from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
 from typing import Final
 
-from lab.plan.fault_tables import SENDS, FaultStep, spec_of
+from lab.plan.fault_tables import EVERY, SENDS, FaultStep, spec_of
 from lab.plan.mistakes import Mistake
 from lab.plan.plan import Plan
-from lab.plan.schedules.faults import EVERY
 from lab.plan.synonyms import nearest
 from lab.plan.topology import topology_of
 from nemesis.catalogue import kind_of
@@ -38,7 +37,7 @@ def adaptive_mistakes(plan: Plan) -> Iterator[Mistake]:
     if plan.fault:
         words = "an adaptive plan draws all its faults; name them in nemesis.faults, and leave out [[fault]]"
         yield Mistake(words, ("fault", 0), (ADAPTIVE,))
-    for key in (key for key in ("count", "overlap", "first_leader") if getattr(nemesis, key)):
+    for key in (key for key in ("count", "interval", "overlap", "first_leader") if getattr(nemesis, key)):
         yield Mistake(f"nemesis.{key} has no effect on adaptive faults; leave it out", ("nemesis", key), (ADAPTIVE,))
     for number, word in enumerate(nemesis.faults):
         if EVERY in word:

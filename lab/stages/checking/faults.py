@@ -10,6 +10,7 @@ from lab.plan.fault_tables import ANY_EXIT_CODE, FaultStep, spec_of
 from lab.plan.mistakes import Mistake, Place
 from lab.plan.plan import LONGEST_WAIT, MASTER_SLAVE, Plan
 from lab.plan.schedules.faults import FaultPlan, again, drawn_faults, written_fault
+from lab.plan.schedules.partition_shapes import shaped_faults
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import is_compose_file
 from lab.plan.topology import Topology, disk_of, disks_fail, topology_of
@@ -26,9 +27,6 @@ from nemesis.world import Lag
 WORDS_MAX = 5
 SLAVE_WORDS = ("slave", "slaves", "isolate-slave", "replication", "follower", "followers", "isolate-follower")
 LAG_WORDS = tuple(f"when={lag}" for lag in Lag)
-
-_BARE_KINDS = {"partition": "partition:isolate-one"}
-"""What stands for a kind in the checks of an adaptive plan, if the catalogue does not read the kind alone."""
 
 NAMED_BY = (
     ("load", "hosts"),
@@ -73,15 +71,18 @@ def impossible_faults(plan: Plan) -> Iterator[Mistake]:
     for number, word in enumerate(plan.nemesis.faults):
         place = ("nemesis", "faults", number)
         if plan.nemesis.adaptive:
-            yield from _impossible(_BARE_KINDS.get(word, word), place, place, plan, topology)
+            yield from _impossible(shaped_faults(word, plan.cluster)[0], place, place, plan, topology)
             continue
         try:
             (first, *_) = again(FaultPlan("", word, 0, plan.time_limit.ns), None)
         except PlanError as error:
             yield Mistake(str(error), place)
             continue
-        if drawn_specs is None or first.spec in drawn_specs:  # a fault that this seed does not draw has no effect
-            yield from _impossible(first.spec, place, place, plan, topology)
+        for spec in shaped_faults(first.spec, plan.cluster):
+            may_come = drawn_specs is None or spec in drawn_specs  # a fault that this seed does not draw has no effect
+            if may_come and (mistakes := [*_impossible(spec, place, place, plan, topology)]):
+                yield from mistakes
+                break
 
 
 def fault_mistakes(text: str, plan: Plan) -> Iterator[Mistake]:

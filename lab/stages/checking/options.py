@@ -41,6 +41,7 @@ class RunOptions:
     settings: tuple[str, ...] = ()
     workload: str | None = None
     nemesis: tuple[str, ...] = ()
+    interval: str | None = None
     checkers: tuple[str, ...] = ()
     rate: int | None = None
     clients: int | None = None
@@ -123,6 +124,8 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
         merged["simulated"] = True
     if options.nemesis:
         _extend(_table(merged, "nemesis"), "faults", [*map(_with_explicit_folder, options.nemesis)])
+    if options.interval is not None:
+        _table(merged, "nemesis")["interval"] = options.interval
     if options.checkers:
         _extend(_table(merged, "judge"), "add", [*map(_with_explicit_folder, options.checkers)])
     _extend(merged, "flaws", options.flaws)
@@ -131,11 +134,20 @@ def apply_options(tables: Mapping[str, Any], options: RunOptions) -> dict[str, A
     for setting in options.settings:
         ((key, value),) = parse_properties([setting]).items()
         set_value(merged, key, value)
+    _drop_replaced_pace(merged, options)
     merged = as_meant(merged)
     if options.version:
         cluster = merged["cluster"]
         cluster["version"] = version_named(str(cluster.get("system", ClusterTable().system)), cluster["version"])
     return merged
+
+
+def _drop_replaced_pace(tables: dict[str, Any], options: RunOptions) -> None:
+    """Let an interval from the options replace the plan's count of faults, and a count the plan's interval."""
+    given = {*parse_properties(options.settings), *(() if options.interval is None else ("nemesis.interval",))}
+    for key, other in (("interval", "count"), ("count", "interval")):
+        if f"nemesis.{key}" in given and f"nemesis.{other}" not in given:
+            _table(tables, "nemesis").pop(other, None)
 
 
 def _with_explicit_folder(text: str) -> str:

@@ -11,10 +11,10 @@ from lab.plan.client_behaviour import (
     sends_half_messages,
 )
 from lab.plan.duration import Duration
+from lab.plan.fault_pace import slots_of
 from lab.plan.mistakes import SYSTEM, Mistake
 from lab.plan.plan import NOISE, PLAN_NAME, Load, Plan
 from lab.plan.plan_keys import plan_keys
-from lab.plan.schedules.faults import wanted_and_possible
 from lab.plan.small_tables import LOST, VERDICTS
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import ENTRIES, is_system
@@ -128,7 +128,12 @@ def wrong_times(plan: Plan) -> Iterator[Mistake]:
             yield Mistake(f"{key.path} = {value}: {bounds}", (*filter(None, (key.table,)), key.name))
     if plan.load.operation_timeout.ns <= 0:
         yield Mistake("load.operation_timeout must be more than 0", ("load", "operation_timeout"))
-    wanted, room = wanted_and_possible(plan)
+    if plan.nemesis.adaptive or not plan.nemesis.faults:
+        return
+    if plan.nemesis.count and plan.nemesis.interval:
+        words = "nemesis.count and nemesis.interval both say how many faults come; leave out one of them"
+        yield Mistake(words, ("nemesis", "count"), (("nemesis", "interval"),))
+    *_, room, wanted = slots_of(plan)
     if wanted > room:
         yield Mistake(
             f"nemesis: {wanted} faults are to be drawn, and time_limit = {plan.time_limit} has room for {room}; raise "

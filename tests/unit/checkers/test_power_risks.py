@@ -8,7 +8,7 @@ from checkers.explanation.risk_explanations import QUIET_SHARE
 from checkers.facts.facts import gather
 from checkers.facts.faults.fault_risks import fault_risks
 from checkers.results.risk import lacks_risk
-from lab.plan.schedules import faults
+from lab.plan import fault_pace
 from tests.typed_commands import typed
 from tests.unit.checkers.partitioned import BROKERS, PartitionedStory
 
@@ -77,4 +77,4 @@ def test_which_power_cuts_leave_unsynced_data_untested(cuts, is_untested):
 
 
 def test_the_advice_knows_when_drawn_faults_begin():
-    assert QUIET_SHARE == faults.QUIET_SHARE
+    assert QUIET_SHARE == fault_pace.QUIET_SHARE

@@ -58,7 +58,7 @@ def test_valid_specs(text: str) -> None:
         ("remove:follower,bak=yes", "did you mean back?"),
         ("add:broker-a,back=maybe", "back is yes or no"),
         ("partition:halfs", "did you mean halves?"),
-        ("partition", "unknown partition"),
+        ("partition", "name a shape"),
         ("partition:isolate-mastr", "did you mean isolate-master?"),
         ("partition:halves:master", "takes no target"),
         ("partition:isolate-leader:broker-b", "takes no target"),

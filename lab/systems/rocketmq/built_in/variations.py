@@ -178,7 +178,7 @@ def variant(tables: Mapping[str, Any], plan: Plan, seed: int, attempt: int = 0) 
             _draw_operation(drawn, plan, seed)
             return drawn
         _draw_faults(drawn, plan, seed, attempt)
-    if drawn.get("nemesis", {}).get("faults"):
+    if drawn.get("nemesis", {}).get("faults") and plan.nemesis.interval is None:
         long_enough = [ms for ms in FAULT_MS if ms * plan.load.rate >= SENDS_IN_FAULT * 1000] or [max(FAULT_MS)]
         draw("nemesis", {"count": FAULT_COUNTS, "lasting": [f"{ms}ms" for ms in long_enough]})
     return drawn

@@ -32,6 +32,7 @@ from lab.cli.batches import real_search_run
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan.planfile import build_plan
 from lab.plan.schedules.tolerated_faults import envelope_for
+from lab.stages.checking.checked_plan import with_needs
 from lab.systems.system_files.templates import first_system_file
 from tests.live.judged import ROOT
 from tests.simulated import SMALL, simulate
@@ -64,7 +65,7 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     assert called.stderr.index("FOUND a loss after 3 min, with seed 3") < called.stderr.index("shrinking seed")
     assert [finding[key] for key in ("failed", "repeated", "faults", "faults_at_first")] == [4, 4, 1, 6]
     plan = build_plan(tomllib.loads(Path(finding["plan"]).read_text()), "")
-    assert plan in played.repeated
+    assert with_needs(plan) in played.repeated
     assert ([step.kind for step in plan.fault], plan.nemesis.first_leader) == (["kill:all"], "broker-a-1")
     assert (finding["unusual_log_lines"], finding["warnings"]) == ([HOSTILE], [])
     markdown = Path(finding["markdown"]).read_text()
@@ -133,6 +134,16 @@ def test_shrinking_begins_with_the_faults_beside_which_messages_were_lost(played
     played.rule = lambda plan: LOSS if has(plan, "kill:all") else "valid"
     assert "after 1 fault (kill)" in search("").stdout
     assert [step.id for step in played.repeated[0].fault] == ["f24", "f25", "f26", "f27", "f28"]
+
+
+@pytest.mark.slow
+def test_only_the_page_names_what_the_system_lacks(played, search, tmp_path):
+    (system := tmp_path / "own.py").write_text(first_system_file(None))
+    played.rule = lambda plan: "valid"
+    screen = search(f"--system {system} --seeds 2").stdout
+    page = Path(screen.split()[-1]).read_text()
+    for lacking in ("retention", "Transfers of the leadership", "Consumers", "workload transactions"):
+        assert (lacking in screen, lacking in page) == (False, True), lacking
 
 
 @pytest.mark.slow

@@ -133,6 +133,7 @@ def test_the_first_failure_is_shrunk_and_tried_in_the_real_lab(search, monkeypat
     assert ([step.kind for step in smallest.fault], str(smallest.time_limit)) == (["kill:all"], "10s")
     assert [(plan.simulated, plan.fault) for plan in real_plans] == [(False, smallest.fault)]
     assert smallest.simulated
+    assert len(Path(shlex.split(result.smallest.repeat)[-1]).read_text().splitlines()) <= 30
     assert result.real.shows is shows
     assert f"real lab: {words}" in render_text(result)
 
