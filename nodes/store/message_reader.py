@@ -3,6 +3,7 @@
 import errno
 from collections.abc import Callable
 from typing import Final
+from zlib import crc32
 
 from nodes.remoting.message import (
     FILLER_MIN,
@@ -33,6 +34,22 @@ _BORN_HOST_IPV6: Final = 0x10
 _STORE_TIME: Final = 56
 _STORE_TIME_IPV6: Final = 68
 """Position of a record's store time stamp. It lies behind the born host, which has 8 or 20 bytes."""
+_VERIFIED_MAX: Final = 256
+"""Parts of the log whose checksums are remembered. A pass over a longer log parses all its records."""
+
+type _QueueRange = tuple[str, int, int, int]
+"""Entries of a consume queue: the topic, the queue id, the first queue offset and their number."""
+
+
+class _VerifiedPart:
+    """A part of the log that was found correct, with the queue entries of its messages."""
+
+    def __init__(self, data: bytes) -> None:
+        self.size = len(data)
+        self.checksum = crc32(data)
+        self.end = 0
+        self.ranges: list[_QueueRange] = []
+        self.entries_checksum = 0
 
 
 class MessageReader:
@@ -58,6 +75,7 @@ class MessageReader:
         self._on_damage = on_damage
         self._check_crc = check_crc
         self._offsets_unique = offsets_unique
+        self._verified: dict[int, _VerifiedPart] = {}  # by log offset
 
     def read_queue(
         self,
@@ -172,16 +190,37 @@ class MessageReader:
         """Verify about `most` bytes of records between `offset_log` and `end`, which both are boundaries of records,
         and their entries in the consume queues.
 
-        Returns where the next one starts. Raises RecordDamaged, OSError.
+        All of these bytes are read. If their checksums are those of the last call, they are not parsed again. Returns
+        where the next record starts. Raises RecordDamaged, OSError.
         """
+        data = self._log.read(offset_log, min(most, end - offset_log))
+        part = _VerifiedPart(data)
+        known = self._verified.get(offset_log)
+        if known is not None and (known.size, known.checksum) == (part.size, part.checksum) and self._is_listed(known):
+            return known.end
         heads: list[RecordHead] = []
-        position = self._verify(offset_log, end, most, heads)
-        if self._offsets_unique:
-            self._check_queue_entries(heads)
-        return position
+        part.end = self._verify(memoryview(data), offset_log, end, heads)
+        is_complete = not self._offsets_unique or self._check_queue_entries(heads, part)
+        if is_complete and part.end <= offset_log + part.size:  # a larger record was read by itself
+            if len(self._verified) >= _VERIFIED_MAX:
+                self._verified.clear()
+            self._verified[offset_log] = part
+        return part.end
 
-    def _verify(self, offset_log: int, end: int, most: int, heads: list[RecordHead]) -> int:
-        data = memoryview(self._log.read(offset_log, min(most, end - offset_log)))
+    def _is_listed(self, part: _VerifiedPart) -> bool:
+        """Whether the consume queues still have the entries with which this part was verified."""
+        checksum = 0
+        for topic, queue_id, first, count in part.ranges:
+            queue = self._queues.by_name.get((topic, queue_id))
+            if queue is None or first < queue.begin:
+                return False
+            try:
+                checksum = crc32(queue.read(first, count), checksum)
+            except OSError:
+                return False
+        return checksum == part.entries_checksum
+
+    def _verify(self, data: memoryview, offset_log: int, end: int, heads: list[RecordHead]) -> int:
         at = 0
         while at + FILLER_MIN <= len(data):
             place = offset_log + at
@@ -209,9 +248,13 @@ class MessageReader:
         except RecordError as error:
             raise self._damage(offset_log, f"no record of {size} bytes", str(error)) from None
 
-    def _check_queue_entries(self, heads: list[RecordHead]) -> None:
+    def _check_queue_entries(self, heads: list[RecordHead], part: _VerifiedPart) -> bool:
         """Verify that the queue entry of each message leads to it. This is the only protection for the name of the
-        queue, the queue offset and the tag: no checksum covers them. Raises RecordDamaged."""
+        queue, the queue offset and the tag: no checksum covers them.
+
+        Notes the entries in `part`, and returns whether all could be read. Raises RecordDamaged.
+        """
+        is_complete = True
         groups: dict[tuple[bytes, int], list[RecordHead]] = {}
         for head in heads:
             groups.setdefault((head.topic, head.queue_id), []).append(head)
@@ -224,10 +267,16 @@ class MessageReader:
             # compared
             compared = ENTRY_SIZE - 8 if name == SCHEDULE_TOPIC else ENTRY_SIZE
             readable = [head for head in group if head.queue_offset >= queue.begin]
+            is_complete = is_complete and len(readable) == len(group)
+            if not readable:
+                continue
             try:
-                entries = queue.read(readable[0].queue_offset, len(readable)) if readable else b""
+                entries = queue.read(readable[0].queue_offset, len(readable))
             except OSError:
+                is_complete = False
                 continue  # only the queue is damaged, and a consumer that reads it gets the error
+            part.ranges.append((name, queue_id, readable[0].queue_offset, len(readable)))
+            part.entries_checksum = crc32(entries, part.entries_checksum)
             for number, head in enumerate(readable):
                 tags = self._queues.tags_code(queue, head.properties, head.store_timestamp)
                 entry = entries[number * ENTRY_SIZE : number * ENTRY_SIZE + compared]
@@ -240,6 +289,7 @@ class MessageReader:
                         "the consume queue lists a different message or a different tag at this offset",
                         expected_message if head.queue_offset < queue.next else None,
                     )
+        return is_complete
 
     def record_at(self, offset_log: int, end: int) -> bytes | None:
         """The record that starts at `offset_log`, None if none does below `end`. Raises OSError."""

@@ -226,3 +226,24 @@ def test_a_flipped_tag_in_a_queue_hides_its_message_for_a_while_only():
         store.close()
         open_store(disk).close()
         assert disk.open(file.path).pread(0, 60) == good
+
+
+@pytest.mark.parametrize(
+    ("path", "byte", "reason"),
+    [("commitlog", 88, "CRC"), ("commitlog", 15, "no message"), (f"consumequeue/{TOPIC}/0", 35, "different tag")],
+    ids=["body", "queue", "tag in the queue"],
+)
+def test_a_later_pass_over_the_log_parses_no_record_and_still_finds_a_flipped_bit(path, byte, reason, monkeypatch):
+    disk = ForgetfulDisk()
+    store = open_store(disk)
+    store.append([message(f"body {number}", tag="red") for number in range(3)], HOST)
+    store.close()
+    store = open_store(disk)
+    assert store.verify_some()
+    with monkeypatch.context() as patch:
+        patch.setattr("nodes.store.message_reader.check_record", None)
+        assert store.verify_some()
+    file = disk.open(f"/store/{path}/{0:020d}")
+    file.pwrite(byte, bytes([file.pread(byte, 1)[0] ^ 1]))
+    with pytest.raises(StoreFailed, match=reason):
+        store.verify_some()
