@@ -4,8 +4,8 @@ A read with a wrong total or a negative balance is found in one pass over the hi
 """
 
 from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
 from itertools import chain
-from math import sumprod
 from operator import itemgetter
 from typing import Any, Final
 
@@ -13,7 +13,7 @@ import numpy as np
 
 from checkers.linearizability.decision import DEFAULT, Budget, Decision, Options, Witness, decision_about_reads
 from checkers.linearizability.encoding import numbered, one_row_each, recorded_operations, shape_error
-from checkers.linearizability.operations import NEVER, HistoryError, Operation, Operations
+from checkers.linearizability.operations import NEVER, HistoryError, Int, Operation, Operations
 from checkers.linearizability.search import Task, TransitionTable, table_search
 from checkers.linearizability.sentences import operation_text, value_text
 
@@ -23,14 +23,14 @@ UNKNOWN_START: Final = (
     "the balances at the beginning are not stated, so any that fit the reads are allowed; --init states them"
 )
 
-Balances = tuple[tuple[Hashable, ...], tuple[int, ...]]
-"""The accounts that a read shows, and their balances."""
-
 Transfer = tuple[Hashable, Hashable, int]
 """The source account, the target account, and the amount."""
 
 STATES_BETWEEN_CHECKS: Final = 1024
 """The budget is looked at once in so many new states."""
+
+WORD_BITS: Final = 62
+"""numpy computes with numbers of so many bits, and Python with larger ones."""
 
 _TRANSFER: Final = itemgetter("from", "to", "amount")
 
@@ -55,76 +55,129 @@ def totals_differ(operations: Sequence[Operation]) -> bool:
     return bool(_BankHistory(operations).wrong_totals(None))
 
 
-def _balances(result: Any) -> Balances:
-    return (
-        (tuple(result), tuple(result.values()))
-        if isinstance(result, dict)
-        else (tuple(range(len(result))), tuple(result))
-    )
+def _by_account(result: Any) -> dict[Hashable, Any]:
+    return result if isinstance(result, dict) else dict(enumerate(result))
 
 
-def _initial_balances(init: Any) -> Balances:
-    if init.__class__ not in (dict, list) or any(held.__class__ is not int or held < 0 for held in _balances(init)[1]):
+def _has_whole_balances(result: Any) -> bool:
+    return result.__class__ in (dict, list) and all(held.__class__ is int for held in _by_account(result).values())
+
+
+def _initial_balances(init: Any) -> _Balances:
+    if not _has_whole_balances(init) or min(_by_account(init).values(), default=0) < 0:
         raise HistoryError(f"the initial state of a bank is an object of whole balances from 0 up, not {init!r}")
-    return _balances(init)
+    return _Balances([init])
+
+
+class _Balances:
+    """What some reads show, as columns with a row for each balance. An object for each read would take most of the
+    time of a check. Raises TypeError unless all balances are whole numbers."""
+
+    def __init__(self, results: Sequence[Any]) -> None:
+        self.results = results
+        self._read_numbers = np.repeat(np.arange(len(results)), np.fromiter(map(len, results), np.int64, len(results)))
+        accounts: list[Hashable] = []
+        held: list[int] = []
+        for result in results:  # a list extends itself from a dict much faster than from an iterator
+            if isinstance(result, dict):
+                accounts += result
+                held += result.values()
+            else:
+                accounts += range(len(result))
+                held += result
+        if not set(map(type, held)) <= {int}:
+            raise TypeError("a balance is a whole number")
+        self._held = _summable(held)
+        self._account_numbers, self.accounts = numbered(accounts)
+
+    def totals(self) -> list[int | None]:
+        """Return the sum of each read's balances, None if one of them is negative."""
+        sums = np.zeros(len(self.results), self._held.dtype)
+        np.add.at(sums, self._read_numbers, self._held)
+        totals: list[int | None] = sums.tolist()
+        for number in self._read_numbers[self._held < 0].tolist():
+            totals[number] = None
+        return totals
+
+    def packed(self, place_of: dict[str, int], width: int, guards: int) -> list[int]:
+        """Return the state of `_Bank` that each read shows."""
+        fields = max(1, WORD_BITS // width)  # of one word
+        places = np.array([place_of[str(account)] for account in self.accounts], np.int64)
+        kind = np.dtype(object if width > WORD_BITS else np.int64)
+        shifted = self._held.astype(kind) << (places % fields * width).astype(kind)[self._account_numbers]
+        count = len(self.results)
+        words = np.zeros((len(place_of) // fields + 1, count), kind)
+        np.add.at(words.reshape(-1), (places // fields * count)[self._account_numbers] + self._read_numbers, shifted)
+        states = np.full(count, guards, object)
+        for number, word in enumerate(words):
+            states += word.astype(object) << number * fields * width
+        packed: list[int] = states.tolist()
+        return packed
+
+
+def _summable(numbers: list[int]) -> Int:
+    """Return an array in which no sum of these numbers overflows."""
+    with suppress(OverflowError):
+        small = np.fromiter(numbers, np.int64, len(numbers))
+        if max(int(small.max(initial=0)), -int(small.min(initial=0))) * len(small) < 1 << WORD_BITS:
+            return small
+    return np.array(numbers, object)
 
 
 class _BankHistory:
-    """The answered reads and the transfers that may have happened: their rows, and the number of what each says."""
+    """The answered reads and the transfers that may have happened: their rows, and what they say."""
 
     def __init__(self, source: Sequence[Operation]) -> None:
         self.ops = one_row_each(source)
         self.read_rows = [row for row, op in enumerate(source) if op.f == READ and op.outcome == "ok"]
         self.transfer_rows = [row for row, op in enumerate(source) if op.f == "transfer" and op.outcome != "fail"]
         try:
-            reads = [_balances(source[row].result) for row in self.read_rows]
-            transfers = [_TRANSFER(source[row].argument) for row in self.transfer_rows]
-            amounts = chain(chain.from_iterable(map(itemgetter(1), reads)), map(itemgetter(2), transfers))
+            self.reads = _Balances([source[row].result for row in self.read_rows])
+            arguments = [source[row].argument for row in self.transfer_rows]
+            amounts = map(itemgetter("amount"), arguments)
             is_regular = set(map(type, amounts)) <= {int} and {op.f for op in source} <= {READ, "transfer"}
-            self.read_numbers, self.reads = numbered(reads)
-            self.transfer_numbers, self.transfers = numbered(transfers)
+            self.transfer_numbers, self.transfers = numbered(list(map(_TRANSFER, arguments)))
         except KeyError, TypeError:
             is_regular = False
         if not is_regular:
             raise next(error for error in map(_shape_error, source) if error is not None)
 
-    def wrong_totals(self, initial: Balances | None) -> list[Witness]:
+    def wrong_totals(self, initial: _Balances | None) -> list[Witness]:
         """Return a witness for each read whose total differs from that of the others, or that has a negative balance.
 
         All are of the class of the first.
         """
-        totals = [None if held and min(held) < 0 else sum(held) for _, held in self.reads]
-        total = sum(initial[1]) if initial else next((total for total in totals if total is not None), 0)
-        if all(read_total == total for read_total in totals):
+        totals = self.reads.totals()
+        total = initial.totals()[0] if initial else next((total for total in totals if total is not None), 0)
+        if totals.count(total) == len(totals):
             return []
-        rows_and_numbers = list(zip(self.read_rows, self.read_numbers.tolist(), strict=True))
-        proof = [] if initial else [row for row, number in rows_and_numbers if totals[number] == total][:1]
+        proof = [self.read_rows[totals.index(total)]] if not initial and total in totals else []
         other = f"the {operation_text(self.ops, proof[0])} shows" if proof else "there was at the beginning"
         witnesses = []
-        for row, number in rows_and_numbers:
-            if totals[number] is None:
-                overdrawn = next(account for account, held in zip(*self.reads[number], strict=True) if held < 0)
+        for row, result, read_total in zip(self.read_rows, self.reads.results, totals, strict=True):
+            if read_total is None:
+                overdrawn = next(name for name, held in _by_account(result).items() if held < 0)
                 text = f"shows account {value_text(str(overdrawn))} below zero"
                 witnesses.append(Witness("negative", (row,), f"the {operation_text(self.ops, row)} {text}"))
-            elif totals[number] != total:
-                text = f"shows {totals[number]} in all, but {other} {total}, and transfers keep the total"
+            elif read_total != total:
+                text = f"shows {read_total} in all, but {other} {total}, and transfers keep the total"
                 witnesses.append(Witness("wrong-total", (*proof, row), f"the {operation_text(self.ops, row)} {text}"))
         return [witness for witness in witnesses if witness.anomaly == witnesses[0].anomaly]
 
-    def search(self, initial: Balances | None, options: Options) -> Decision:
+    def search(self, initial: _Balances | None, options: Options) -> Decision:
         """Search for an order of a history whose totals are right."""
         ops = self.ops
         bank = _Bank(self.reads, self.transfers, initial)
         classes = np.full(len(ops), -1, dtype=np.int64)
-        classes[self.read_rows] = self.read_numbers
-        classes[self.transfer_rows] = self.transfer_numbers + len(self.reads)
+        classes[self.read_rows] = bank.read_numbers
+        classes[self.transfer_rows] = self.transfer_numbers + bank.read_count
         rows = np.flatnonzero(classes >= 0)
         call = ops.call[rows]
         ret = ops.ret[rows]
         classes = classes[rows]
         if (ret < call).any():
             raise HistoryError(f"row {int(rows[np.argmax(ret < call)])} returns before its call")
-        is_read = classes < len(self.reads)
+        is_read = classes < bank.read_count
         # The first read of an order sets unknown balances, so only reads that follow another one change nothing.
         pure = (is_read if initial else is_read & (call > ret[is_read].min(initial=NEVER))).tolist()
         search = table_search(
@@ -146,24 +199,23 @@ class _Bank:
     leaves out holds nothing.
     """
 
-    def __init__(self, reads: Sequence[Balances], transfers: Sequence[Transfer], initial: Balances | None) -> None:
-        known = [*reads, initial] if initial else reads
-        layouts = dict.fromkeys(accounts for accounts, _ in known)
-        names = chain(chain.from_iterable(layouts), chain.from_iterable(transfer[:2] for transfer in transfers))
+    def __init__(self, reads: _Balances, transfers: Sequence[Transfer], initial: _Balances | None) -> None:
+        known = [reads, initial] if initial else [reads]
+        names = chain(*(balances.accounts for balances in known), *(transfer[:2] for transfer in transfers))
         self.accounts = list(dict.fromkeys(map(str, names)))
         place = {account: place for place, account in enumerate(self.accounts)}
         self.transfers = [(place[str(source)], place[str(target)], amount) for source, target, amount in transfers]
-        largest = (sum(known[0][1]) if known else 0) + max((abs(transfer[2]) for transfer in transfers), default=0)
+        total = sum(_by_account(known[-1].results[0]).values()) if known[-1].results else 0
+        largest = total + max((abs(transfer[2]) for transfer in transfers), default=0)
         width = self.width = largest.bit_length() + 1
         self.guards = sum(1 << (width * (place + 1) - 1) for place in range(len(self.accounts)))
-        units = {accounts: [1 << width * place[str(account)] for account in accounts] for accounts in layouts}
-        packed = [int(sumprod(held, units[accounts])) + self.guards for accounts, held in known]
-        self.read_count = len(reads)
-        self.operands = packed[: len(reads)] + [
+        self.read_numbers, shown = numbered(reads.packed(place, width, self.guards))
+        self.read_count = len(shown)
+        self.operands: list[int] = shown + [
             (amount << width * target) - (amount << width * source) for source, target, amount in self.transfers
         ]
         no_changes = (0,) * len(self.accounts)
-        self.initial_state: Hashable = packed[-1] if initial else (no_changes, no_changes)
+        self.initial_state: Hashable = initial.packed(place, width, self.guards)[0] if initial else (no_changes,) * 2
 
     def step(self, state: Any, number: int) -> Hashable | None:
         """Return the state after an operation, None where it is illegal."""
@@ -246,8 +298,6 @@ def _shape_error(op: Operation) -> HistoryError | None:
             return shape_error(op, f"an account is a string or a number, unlike those of {transfer!r}")
     elif op.f != READ:
         return shape_error(op, "a bank has transfer and read")
-    elif op.outcome == "ok" and (
-        op.result.__class__ not in (dict, list) or any(held.__class__ is not int for held in _balances(op.result)[1])
-    ):
+    elif op.outcome == "ok" and not _has_whole_balances(op.result):
         return shape_error(op, f"a read of a bank answers whole balances by account, not {op.result!r}")
     return None

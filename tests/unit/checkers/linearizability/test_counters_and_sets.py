@@ -103,6 +103,22 @@ def test_a_bank_without_first_balances_is_held_to_what_its_reads_share():
     assert (less.verdict, less.witness.anomaly, less.witness.rows) == ("invalid", "wrong-total", (0, 1))
 
 
+@pytest.mark.parametrize("held", [5, 2**30, 2**61, 2**63 - 1, 2**200])
+def test_a_bank_is_exact_with_balances_of_any_size(held):
+    first = dict.fromkeys("abcdefghijklmnopqrstuvwxyz", held)
+    move = Operation(f="transfer", process=0, invoked=0, returned=1, argument={"from": "z", "to": "a", "amount": 1})
+
+    def decided(**changed):
+        read = Operation(f="read", process=1, invoked=2, returned=3, result=dict(reversed((first | changed).items())))
+        decision = check([move, read], "bank", init=first)
+        return decision.verdict if decision else decision.witness.anomaly
+
+    assert decided(a=held + 1, z=held - 1) == "valid"
+    assert decided(a=held + 1, y=held - 1) == "not linearizable"
+    assert decided(a=held + 1) == decided(a=held + 2**64) == "wrong-total"
+    assert decided(a=2 * held + 1, z=-1) == "negative"
+
+
 def test_a_counter_shows_the_one_read_that_is_wrong():
     adds = [Operation(f="add", process=0, invoked=2 * at, returned=2 * at + 1, argument=1) for at in range(50)]
     reads = [
