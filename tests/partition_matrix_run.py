@@ -3,6 +3,7 @@
 python -m tests.partition_matrix_run --shape ring --shape halves --simulated
 """
 
+import dataclasses
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -14,10 +15,11 @@ from msgspec.structs import replace
 
 from lab.batch.executors import cores
 from lab.batch.partitions import cases as matrix_cases
-from lab.batch.partitions.matrix import Matrix, run_matrix
-from lab.batch.partitions.page import write_files
-from lab.batch.partitions.screen import render_matrix
+from lab.batch.partitions.matrix import run_matrix
 from lab.batch.suite import FILE, Execution
+from lab.batch.table.data import publish
+from lab.batch.table.documents import render_screen
+from lab.batch.table.result import BatchResult
 from lab.cli.run_and_judge import carry_out
 from lab.errors import LabError
 from lab.plan.schedules.cuts import NamedCut
@@ -31,7 +33,7 @@ JOBS: Final = max(min(cores(), 2), cores() // 2)
 """A cluster of the matrix needs less than a core."""
 
 
-def run_cases(cases: Sequence[Case], out: Path, execution: Execution) -> Matrix:
+def run_cases(cases: Sequence[Case], out: Path, execution: Execution) -> BatchResult:
     """Run the cases, and return their matrix. The runs stay in `out`. Raises LabError."""
     cells = []
     for case in cases:
@@ -45,7 +47,7 @@ def run_cases(cases: Sequence[Case], out: Path, execution: Execution) -> Matrix:
         out / FILE,
         execution,
         progress_display(),
-        command=lambda cell: ("make", "test-partition", f"SHAPES={cell.scenario}"),
+        title="Partition matrix" + " (simulated)" * bool(execution.simulate),
         examine=partial(with_effects, effects_by_plan=effects),
     )
 
@@ -73,11 +75,13 @@ def main(
         chosen = [case for case in cases if case.shape in (shapes or known)]
         result = run_cases(chosen, out, Execution(jobs, scheduler, fresh, carry_out if simulated else None))
         page = out / "matrix.html"
-        write_files(result, page, "Partition matrix", "make test-partition", render_effects)
+        cells = [dataclasses.replace(one, facts={"effects": render_effects(one.worst.outcome)}) for one in result.cells]
+        result = dataclasses.replace(result, cells=cells, command="make test-partition")
+        publish(result, page)
     except (LabError, OSError) as error:
         raise click.ClickException(str(error)) from None
-    click.echo(f"\n{render_matrix(result, page)}")
-    sys.exit(any(cell.state is not State.EXPECTED for cell in result.table.cells))
+    click.echo(f"\n{render_screen(result, page)}")
+    sys.exit(any(cell.state is not State.EXPECTED for cell in result.cells))
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ Suites, comparisons, the partition matrix, `lab defects`, `lab bisect` and asses
     with TableRuns(out / FILE, batch, out, Execution(jobs=2), show) as runs:
         runs.carry_out(cells, plan_of_cell)
         runs.finish()
-    table = build_table(cells, runs.of, command)
+    result = BatchResult(title, [runs.result(cell) for cell in cells])
 """
 
 import time
@@ -21,6 +21,7 @@ from urllib.parse import quote
 
 import msgspec
 
+from checkers.results.result_warnings import WarningKind
 from checkers.text.formatting import many
 from lab.batch.admission import Admission, Demand, simulations_at_once
 from lab.batch.executors import (
@@ -38,8 +39,9 @@ from lab.batch.loop import Batch, Job
 from lab.batch.origin import Origin, OriginMeter, present_origin
 from lab.batch.process import outcome_of
 from lab.batch.result_file import ResultFile
-from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run
-from lab.batch.suite_table import render_outcome
+from lab.batch.suite_cells import INVALID, Cell, CellRun, expected_demand, next_run, render_outcome, state
+from lab.batch.table.figures import Run
+from lab.batch.table.result import CellResult
 from lab.errors import PlanError
 from lab.interrupts import Terminated
 from lab.plan.plan import Plan
@@ -186,6 +188,19 @@ class TableRuns:
         """Return the runs of a cell that have ended, in their order."""
         return runs_of(cell, self._results)
 
+    def result(self, cell: Cell, **described: Any) -> CellResult:
+        """Return a cell with its runs in the order of their seeds. `described` sets further fields of the result."""
+        stored = sorted(self.of(cell), key=lambda run: run.seed)  # parallel runs end in any order
+        own = {
+            "row": cell.scenario,
+            "column": cell.configuration,
+            "text": cell.text,
+            "runs": [Run(run.seed, run.shown_outcome, self.is_earlier(run), run.origin) for run in stored],
+            "expected": cell.harm or cell.expected or "",
+            "state": state(cell, stored) if cell.expected else None,
+        }
+        return CellResult(**own | described)
+
     def earlier_scenarios(self) -> list[str]:
         """Return the scenarios of which an earlier call has left runs."""
         return list(dict.fromkeys(run.scenario for run in self._earlier))
@@ -330,16 +345,19 @@ class CellBatch(Batch[_CellJob]):
 
     def note_end(self, job: _CellJob, result: Future[Outcome]) -> None:
         """Store the run, and show its line."""
+        outcome, origin = _outcome(result), job.origin()
+        if origin.is_quiet and any(warning.kind is WarningKind.MACHINE for warning in outcome.remarks):
+            origin = msgspec.structs.replace(origin, is_quiet=False)
         run = CellRun(
             scenario=job.cell.scenario,
             configuration=job.cell.configuration,
             seed=job.seed,
             rate=job.rate,
-            outcome=_outcome(result),
+            outcome=outcome,
             fingerprint=job.cell.fingerprint,
             had_company=job.had_company and not isinstance(self.executor, DaskExecutor),
             cluster=job.cell.cluster,
-            origin=job.origin(),
+            origin=origin,
         )
         self._results.add(run)
         self._has_new_results = True

@@ -9,13 +9,15 @@ import msgspec
 
 from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.results.verdict import Validity
+from checkers.text.escaping import clipped
 from lab.batch.admission import Demand
 from lab.batch.origin import Origin
 from lab.plan.plan import Plan
 from lab.plan.small_tables import LOST, VERDICTS
 from lab.recording.phases import Phase
 from lab.stages.results.expectation import State, is_mostly_valid, state_of
-from lab.stages.results.outcome import Outcome
+from lab.stages.results.formatting import count, recovery
+from lab.stages.results.outcome import Outcome, down_part
 
 VALID: Final = Validity.VALID.word
 INVALID: Final = Validity.INVALID.word
@@ -167,3 +169,16 @@ def next_run(
         return None
     double_rate = cell.harm and any(run.outcome.verdict == VALID for run in runs)
     return seed, runs[-1].rate * 2 if double_rate else cell.rate
+
+
+def render_outcome(outcome: Outcome) -> str:
+    """Render the outcome of one run for the line that reports its end."""
+    if not outcome.ran:
+        last_line = outcome.reason.strip().rpartition("\n")[2]
+        return f"{outcome.verdict}: {clipped(last_line)}"
+    if outcome.lost:
+        return f"lost {count(outcome.lost)} of {count(outcome.acknowledged)}"
+    if outcome.verdict == VALID:
+        extent = " (partial)" if down_part(outcome.downtimes) else ""
+        return f"valid, down {recovery(outcome.rto_s)}{extent}" if outcome.rto_s else "valid"
+    return outcome.verdict

@@ -22,9 +22,7 @@ lazy from lab.advice.audit.accepting import mark_accepted, unused_accept_notes
 lazy from lab.advice.audit.baseline import rules as baseline_rules
 lazy from lab.advice.audit.baseline.report import baseline_text
 lazy from lab.advice.audit.baseline.sources import compare_with_baseline
-lazy from lab.advice.audit.proof.rendering import proof_text
-lazy from lab.advice.audit.proof.request import ProofRequest, prove_and_report, save_topology
-lazy from lab.advice.audit.proof.rows import Row
+lazy from lab.advice.audit.proof.request import PAGE, ProofRequest, prove_and_report, save_topology
 lazy from lab.advice.audit.report import audits_text
 lazy from lab.advice.audit.result import Audit, Audits
 lazy from lab.advice.audit.sarif import build_sarif_log
@@ -35,6 +33,8 @@ lazy from lab.advice.brokers.rocketmq.deployment.overview import with_unjudged
 lazy from lab.advice.brokers.rocketmq.running_cluster import running_cluster
 lazy from lab.advice.findings.finding import Finding
 lazy from lab.batch.suite import Execution
+lazy from lab.batch.table.documents import render_markdown, render_screen
+lazy from lab.batch.table.result import BatchResult
 lazy from lab.plan.plan import ROCKETMQ
 lazy from nodes.client.config import ClientConfigError, parse_name_servers
 
@@ -104,10 +104,9 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
     read = [path for cluster in audits.clusters for path in cluster.paths]  # those in a folder are known only now
     refuse_overwriting(audit.outputs(asked), read)
     patched = _one_cluster(audits) if asked["patch"] else None
-    rows, notes = _save_and_prove(_one_cluster(audits), asked) if asked["save"] or asked["prove"] else ([], [])
-    audits = audits.add_notes(notes)
+    proof, costs = _save_and_prove(_one_cluster(audits), asked) if asked["save"] or asked["prove"] else (None, [])
     result = audits.worst
-    further: dict[str, Any] = {"proof": [row.to_json() for row in rows], "notes": list(result.notes)}
+    further: dict[str, Any] = {"proof": costs, "notes": [*result.notes, *(proof.limits if proof else ())]}
     if source is not None and baseline is not None:
         comparison = compare_with_baseline(
             audits, source, baseline, choices, accepted, lambda path, chosen: _audits(path, None, chosen)
@@ -118,10 +117,11 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         text = baseline_text(comparison, audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     else:
         findings = audits.findings
-        code = _exit_code(result, rows)
+        code = _exit_code(result, costs)
         text = audits_text(audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
-    if rows:
-        text += f"\n\n{proof_text(rows, as_markdown=as_markdown)}"
+    if proof is not None:
+        markdown = render_markdown(replace(proof, appendix=()), Path()).rstrip()
+        text += f"\n\n{markdown if as_markdown else render_screen(proof, asked['to'] / PAGE)}"
     if patched is not None:
         with deferred_write_error():
             further["patch"], instructions = _write_patch(asked["patch"], patched, accepted, as_markdown=as_markdown)
@@ -182,10 +182,10 @@ def _running_cluster(name_servers: str) -> DeployedCluster:
         raise PlanError(str(error)) from None
 
 
-def _exit_code(result: Audit, rows: Sequence[Row]) -> ExitCode:
-    if result.exit_code is ExitCode.INVALID or any(row.lost for row in rows):
+def _exit_code(result: Audit, costs: Sequence[Mapping[str, Any]]) -> ExitCode:
+    if result.exit_code is ExitCode.INVALID or any(cost["lost"] for cost in costs):
         return ExitCode.INVALID
-    return ExitCode.UNKNOWN if any(row.problem or row.verdict == "unknown" for row in rows) else result.exit_code
+    return ExitCode.UNKNOWN if any(cost["verdict"] in ("", "unknown") for cost in costs) else result.exit_code
 
 
 def _write_patch(
@@ -204,13 +204,13 @@ def _write_sarif(path: Path, findings: Sequence[Finding], source: Path | None, r
         replace_file(path, log.encode(), is_named=True, makes_folder=True)
 
 
-def _save_and_prove(result: Audit, asked: dict[str, Any]) -> tuple[list[Row], list[str]]:
+def _save_and_prove(result: Audit, asked: dict[str, Any]) -> tuple[BatchResult | None, list[dict[str, Any]]]:
     if not isinstance(cluster := result.nodes, DeployedCluster):
         raise PlanError("--save and --prove need the files of RocketMQ's brokers; `lab assess` runs others")
     if asked["save"] is not None:
         save_topology(with_unjudged(cluster, result.unjudged_items), asked["save"])
     if not asked["prove"]:
-        return [], []
+        return None, []
     execution = Execution(jobs=asked["jobs"], scheduler=asked["scheduler"], fresh=asked["fresh"])
     given = {"system": asked["system"], "release": asked["version"], "monitor": asked["monitor"]}
     options = {name: value for name, value in given.items() if value}

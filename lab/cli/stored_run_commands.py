@@ -10,20 +10,21 @@ import click
 
 from lab.cli.console import RUNS, end, out_option
 from lab.cli.options.output_options import COMPARISON_PAGE, OutputFile, WritingCommand
-from lab.errors import ExitCode
+from lab.errors import ExitCode, deferred_write_error
+lazy from checkers.safe_files import replace_file
 lazy from checkers.text.escaping import visible
+lazy from lab.batch.comparison.stored_pair import pair_result
+lazy from lab.batch.table.documents import render_page, render_screen
 lazy from lab.cli.screens.newer_work import print_newer_work
 lazy from lab.stages.results import browser
 lazy from lab.stages.results.assessments import assessment_page, runs_to_list, stored_assessments
 lazy from lab.stages.results.browser import show_assessment, show_page
 lazy from lab.stages.results.comparison import compare as compared
-lazy from lab.stages.results.comparison_page import write_page
 lazy from lab.stages.results.index_page import write_index
 lazy from lab.stages.results.run_folders import folders_without_run, require_run
 lazy from lab.stages.results.stored_comparisons import comparison_page, stored_comparisons
 lazy from lab.stages.results.text_tables import (
     assessments_text,
-    comparison_text,
     comparisons_text,
     runs_json,
     runs_text,
@@ -85,11 +86,13 @@ def compare(first: str, second: str, page: Path | None, as_json: bool) -> None:
     `lab run --vary`.
     """
     comparison = compared(require_run(first, RUNS).path, require_run(second, RUNS).path)
+    result = pair_result(comparison)
     if page is not None:
-        write_page(comparison, page)
+        with deferred_write_error():
+            replace_file(page, render_page(result, page.absolute()), is_named=True)
     if as_json:
         end(ExitCode.VALID, json.dumps(comparison.to_json(), indent=1))
-    end(ExitCode.VALID, comparison_text(comparison, _terminal_width()) + (f"\n\npage: {page}" if page else ""))
+    end(ExitCode.VALID, render_screen(result, page, _terminal_width()))
 
 
 @click.command("open")

@@ -17,10 +17,15 @@ from nodes.output_files import Output
 lazy from lab.batch.drills.catalogue import drills_named
 lazy from lab.batch.drills.figures import PUBLISHED, read_columns
 lazy from lab.batch.drills.rendering import render_list
-lazy from lab.cli.batches.drills_run import fetch_servers, possible_plans, run_drills
-lazy from lab.cli.batches.scenarios import list_text, read_scenarios, run_scenario, select_cells
-lazy from lab.cli.batches.suite_run import SuiteRequest, run_suite
+lazy from lab.cli.batches.scenario_catalogue import list_text, read_scenarios, select_cells
+lazy from lab.cli.batches.shipped_suites import SuiteRequest, possible_plans, run_suite
+lazy from lab.cli.run_and_judge import carry_out, json_text, plan_of, planted
+lazy from lab.cli.screens.result_screen import result_text
+lazy from lab.show import progress_display
 lazy from lab.stages.checking.options import RunOptions
+lazy from lab.stages.results.expectation import exit_code_of, state_of
+lazy from lab.stages.results.outcome import decode_outcome
+lazy from lab.systems.fetching import fetch_missing
 
 system_option = click.option("--system", help="System under test: python (built-in broker) or rocketmq (Apache's).")
 version_option = click.option("--version", metavar="VERSION|DIR", help="Release of system rocketmq.")
@@ -63,7 +68,14 @@ def scenario_run(name: str, configuration: str | None, out: Path, as_json: bool,
     """Run one scenario in one configuration; exits with 0 if the verdict is the expected one."""
     if not options["simulated"]:
         enter_namespace()
-    end(*run_scenario(name, configuration, out, RunOptions(**options), as_json=as_json))
+    scenarios = read_scenarios()
+    chosen = scenarios.scenario(name)
+    cell, plan = scenarios.cell(chosen, configuration or chosen.default, RunOptions(**options))
+    result = carry_out(plan, out, show=progress_display())
+    code = exit_code_of([state_of([decode_outcome(result.verdict.encode())], cell.expected)])
+    if as_json:
+        end(code, json_text(result.verdict, result.folder, planted(plan)))
+    end(code, result_text(result.verdict, result.folder, expected=cell.expected or ""))
 
 
 @click.command()
@@ -88,7 +100,8 @@ def _check_suite(of_drills: bool, only: tuple[str, ...], **asked: Any) -> None:
 def _fetch(of_drills: bool, offline: bool, **asked: Any) -> None:
     if of_drills and not (offline or asked["simulated"] or asked["scheduler"]):
         with downloads_allowed():
-            fetch_servers(asked["only"], RunOptions(system=asked["system"], version=asked["version"]))
+            request = SuiteRequest(asked["out"], of_drills=True, system=asked["system"], version=asked["version"])
+            fetch_missing(plan_of(drills_named(asked["only"])[0].plan, request.options))  # all have the same servers
 
 
 def _suite_files(asked: Mapping[str, Any]) -> list[Output]:
@@ -122,14 +135,13 @@ def _suite_files(asked: Mapping[str, Any]) -> list[Output]:
 @out_option
 @offers_simulation(_check_suite)
 @prepared_by(_fetch)
-def suite(out: Path, of_drills: bool, only: tuple[str, ...], as_markdown: bool, **asked: Any) -> None:
+def suite(**asked: Any) -> None:
     """Run every scenario in every configuration, or every drill; the result is a table and an HTML page.
 
     Continues an interrupted call with the same options. Exits with 0 if every cell is as expected.
     """
     if not asked["simulated"]:
         enter_namespace()
-    run = run_drills if of_drills else run_suite
     with sigterm_as_interrupt():
-        code, text = run(SuiteRequest(out, **asked), only, as_markdown=as_markdown)
+        code, text = run_suite(SuiteRequest(**asked))
     end(code, text)

@@ -64,45 +64,52 @@ def column(page: Page, name: str) -> list[str]:
     return page.locator("table").first.locator(f'td[data-name="{name}"]').all_inner_texts()
 
 
+def answer_on(page: Page) -> str:
+    """Return the top of a page without what was tested, and assert that a phone shows its beginning."""
+    expect(page.locator(".brief dd").nth(1)).to_be_in_viewport(ratio=1)
+    labels, texts = (page.locator(".brief").first.locator(part).all_inner_texts()[1:] for part in ("dt", "dd"))
+    return " ".join(f"{label}: {text}" for label, text in zip(labels, texts, strict=True))
+
+
 @both_results
 def test_a_comparison(lab: Lab, tmp_path: Path, open_page: Open, outcome: Outcome) -> None:
     data = json.loads(lab("run which-mode --seeds 1 --json", outcome))
     page = page_in_index(open_page, tmp_path)
-    expect(page.get_by_text(data["conclusion"])).to_be_in_viewport(ratio=1)
-    assert page.get_by_text("Recommended:").count() == bool(data["recommendation"]) == (outcome is KEPT)
+    assert answer_on(page) == data["conclusion"]
+    assert bool(page.get_by_text("(recommended)").count()) == bool(data["recommendation"]) == (outcome is KEPT)
+    names = page.locator("table").first.locator("td:first-child").all_inner_texts()
     for cell in data["cells"]:
         (run,) = cell["runs"]
-        assert column(page, cell["label"])[:2] == [run["verdict"], f"{run['figures']['lost'][0]:,}"]
-    expect(page.locator('td[data-name="two pairs"]').first).to_be_in_viewport(ratio=1)
-    numbered = set(re.findall(r"^\[(\d+)\]", page.locator("main").inner_text(), re.MULTILINE))
-    referred = re.findall(r"\[([\d, ]+)\]", page.locator(".results").inner_text())
-    assert numbered == {number for numbers in referred for number in numbers.split(", ")} != set()
-    for warning in data["remarks"]:
-        expect(page.get_by_text(warning).first).to_be_visible()
+        label = cell["label"] + " (recommended)" * (cell["label"] == "two pairs" and outcome is KEPT)
+        texts = dict(zip(names, column(page, label), strict=True))
+        assert [texts["verdict"], texts["lost messages"]] == [run["verdict"], f"{run['figures']['lost'][0]:,}"]
+    for warning in WARNINGS:
+        expect(page.get_by_text(warning.text)).to_be_visible()
 
 
 @pytest.mark.parametrize(
     ("command", "paper"),
     [("run which-mode", "A4"), (f"run --vary load.rate={','.join(map(str, range(101, 121)))}", "Letter")],
 )
-def test_the_last_column_of_a_comparison_is_printed(
+def test_the_last_cell_of_a_comparison_is_printed(
     lab: Lab, tmp_path: Path, open_page: Open, command: str, paper: str
 ) -> None:
     lab(f"{command} --seeds 1", LOST)
-    assert within_sheet(page_in_index(open_page, tmp_path), ".results tr:nth-child(2) td:last-child", paper, "1,630")
+    row = "tr:nth-child(1 of :has(.tone-invalid))" if "which-mode" in command else "tr:last-child"
+    last = f"section:first-child {row} td:nth-last-child(1 of :has(.tone-invalid))"
+    assert within_sheet(page_in_index(open_page, tmp_path), last, paper, "invalid" if "which" in command else "1,630")
 
 
 @both_results
 def test_a_matrix(lab: Lab, tmp_path: Path, open_page: Open, outcome: Outcome) -> None:
     data = json.loads(lab("run partitions --mode dledger --cuts isolate-leader,isolate-follower --json", outcome))
     page = page_in_index(open_page, tmp_path)
-    assert page.title().startswith("Partitions of the built-in brokers, mode dledger")
-    assert data["conclusion"] in " ".join(page.locator("p > b").all_inner_texts())
-    expect(page.locator("p > b").last).to_be_in_viewport(ratio=1)
+    assert page.title().startswith("Partitions of the built-in brokers (simulated), mode dledger")
+    assert answer_on(page) == data["conclusion"]
     assert column(page, "verdict") == [cell["verdict"] for cell in data["cells"]] == [outcome.verdict] * 2
-    assert column(page, "lost") == [f"{cell['lost']:,}" for cell in data["cells"]]
-    last_cell = "section > table tr:last-child td:last-child"
-    assert within_sheet(page, last_cell, PAPERS[outcome is LOST], data["cells"][-1]["what_happened"])
+    assert column(page, "lost messages") == [f"{cell['lost']:,}" for cell in data["cells"]]
+    last_cell = "section:first-child table tr:last-child td:last-child"
+    assert within_sheet(page, last_cell, PAPERS[outcome is LOST], "not tested")
 
 
 @both_results
@@ -110,11 +117,11 @@ def test_a_suite(lab: Lab, tmp_path: Path, open_page: Open, outcome: Outcome) ->
     markdown = lab("suite --only S1 --markdown", outcome)  # it has no JSON
     page = page_in_index(open_page, tmp_path)
     row = next(line for line in markdown.splitlines() if line.startswith("| S1 "))
-    results = page.locator("td .toned").all_inner_texts()
-    assert len(results) == row.count("|") - 3
+    results = page.locator("table").first.locator("td .toned").all_inner_texts()
+    assert len(results) == row.count("|") - 2
     assert all(result in row and ("1,630" in result) == (outcome is LOST) for result in results)
-    assert page.locator(f"td .tone-{outcome.verdict}").count() == len(results)
-    assert within_sheet(page, "td:last-child", PAPERS[outcome is LOST], results[-1])
+    assert page.locator("table").first.locator(f"td .tone-{outcome.verdict}").count() == len(results)
+    assert within_sheet(page, "section:first-child td:last-child", PAPERS[outcome is LOST], results[-1])
 
 
 @pytest.mark.parametrize(("rows", "paper"), [((SAFE,), "A4"), ((LOSING, SAFE), "Letter")], ids=["passing", "failing"])

@@ -10,8 +10,6 @@ from click.testing import CliRunner
 from playwright.sync_api import expect
 
 from lab.cli.main import main
-from lab.stages.results.comparison import compare
-from lab.stages.results.comparison_page import write_page
 from lab.stages.results.index_page import write_index
 from tests.browser.conftest import Open
 from tests.browser.paper import within_sheet
@@ -58,15 +56,15 @@ def test_two_runs_have_the_verdicts_and_counts_of_the_json(runs: Path, open_page
     figures = json.loads(CliRunner().invoke(main, arguments).stdout)["figures"]
     page = open_page(runs / "two.html", java_script_enabled=False)
     assert figures["verdict"] == ["valid", "invalid"]
-    for key, label in (("verdict", "verdict"), ("acknowledged", "acknowledged"), ("lost", "of these lost")):
-        cells = page.locator(f'tr:has(td:text-is("{label}")) td').all_inner_texts()
+    for key, label in (("verdict", "verdict"), ("acknowledged", "acknowledged"), ("lost", "lost messages")):
+        cells = page.locator("table").first.locator(f'tr:has(td:text-is("{label}")) td').all_inner_texts()
         assert [cell.replace(",", "") for cell in cells] == [label, *map(str, figures[key])]
 
 
 def test_what_differs_stays_text(runs: Path, open_page: Open) -> None:
-    write_page(compare(runs / "valid", runs / "invalid"), runs / "two.html")
+    CliRunner().invoke(main, ["compare", str(runs / "valid"), str(runs / "invalid"), "--page", str(runs / "two.html")])
     page = open_page(runs / "two.html", java_script_enabled=False)
     assert page.title() == "Two runs compared"
-    expect(page.get_by_role("cell", name=HOSTILE, exact=True)).to_be_visible()
-    expect(page.get_by_role("row", name="verdict valid invalid")).to_be_visible()
-    assert within_sheet(page, "tr:has(.tone-invalid):has(.tone-valid)", "A4", "valid invalid")
+    expect(page.get_by_role("cell", name=HOSTILE, exact=True).first).to_be_visible()
+    expect(page.get_by_role("row", name="verdict valid invalid").first).to_be_visible()
+    assert within_sheet(page, "section:first-child tr:nth-child(1 of :has(.tone-valid))", "A4", "valid invalid")

@@ -168,4 +168,4 @@ def test_modules_of_the_current_folder_are_not_run(shared: Shared) -> None:
     judged = lab(*watched, with_few_polls(shared.top), "--out", runs, codes=(0, UNKNOWN))  # whatever the verdict
     assert re.search(r"[12] of 2 faults noticed", judged), judged
     if THOROUGH:
-        assert "1 of 1 cells are as expected" in lab("suite", "--only", "S1,sync", "--out", runs)
+        assert "1 of 1 scenarios are as expected" in lab("suite", "--only", "S1,sync", "--out", runs)

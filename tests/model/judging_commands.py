@@ -121,7 +121,7 @@ def as_scenario(case, *words):
     cell = f'{{plan = "{case.plan}", expect = "{case.judge.get("expect", "valid")}"}}'
     scenario = f'{{name = "S", text = "", cells.any = {cell}}}'
     Path("catalogue.toml").write_text(f"scenarios = [{scenario}]\n[configurations.any]")
-    with replaced({"lab.cli.batches.scenarios.CATALOGUE": Path("catalogue.toml")}):
+    with replaced({"lab.cli.batches.scenario_catalogue.CATALOGUE": Path("catalogue.toml")}):
         return lab(*words, "--simulated")
 
 

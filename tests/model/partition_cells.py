@@ -3,6 +3,7 @@ cells."""
 
 import contextlib
 import json
+import re
 from concurrent.futures import Future
 from contextvars import copy_context
 from dataclasses import replace
@@ -128,17 +129,19 @@ def wrong_statements(matrix, truths):
     cells, conclusion = matrix["cells"], matrix["conclusion"]
     is_decided = any(cell["verdict"] != "unknown" for cell in cells)
     is_risky = any(cell["lost"] or cell["single_copies"] for cell in cells)
-    has_outage = any(cell["sends_down_s"] or cell["deliveries_down_s"] for cell in cells)
+    has_outage = any(max(cell["sends_down_s"] or 0, cell["deliveries_down_s"] or 0) >= NOTABLE_S for cell in cells)
     claims = {
-        "Cuts that lose messages:": any(cell["lost"] and not cell["lost_by_failover"] for cell in cells),
-        "Cuts that lose messages if": any(cell["lost_by_failover"] for cell in cells),
+        r"lost [^;.]*\d messages?[;.]": any(cell["lost"] and not cell["lost_by_failover"] for cell in cells),
+        "when the leader then failed": any(cell["lost_by_failover"] for cell in cells),
         "on one node only": any(cell["single_copies"] and not cell["lost"] for cell in cells),
-        " loses messages.": is_decided and not is_risky and "may lose" not in conclusion,
-        "Cuts that stop": any(cell["stops_service"] for cell in cells),
-        " stops the service.": is_decided and not has_outage,
-        "have no verdict": any(cell["verdict"] == "unknown" for cell in cells),
+        r"Messages: (none of|\S+ lost nothing)": all(cell["verdict"] == "valid" for cell in cells) and not is_risky,
+        " stopped ": any(cell["stops_service"] for cell in cells),
+        "the service went on": is_decided and not has_outage,
+        "remained undecided": any(cell["verdict"] == "unknown" for cell in cells),
     }
-    yield from (f"{words!r} in {conclusion!r}" for words, holds in claims.items() if (words in conclusion) != holds)
+    for words, holds in claims.items():
+        if bool(re.search(words, conclusion)) != holds:
+            yield f"{words!r} in {conclusion!r}"
 
 
 def _checks_of_figures(cell, truth, of_failover):
@@ -177,7 +180,7 @@ def _checks_of_outage(cell, what, cut, at_least_s, possible):
     down_s, from_s = cell[f"{what}_down_s"] or 0.0, cell[f"{what}_down_from_s"]
     fitting = [period for period in possible if down_s <= period.length_s + SLACK_S]
     is_long_enough = max(down_s, NOTABLE_S) >= at_least_s - SLACK_S
-    yield f"{what}_down_s", at_least_s, is_long_enough and bool(fitting or not down_s)
+    yield f"{what}_down_s", at_least_s, is_long_enough and bool(fitting or down_s < NOTABLE_S)
     if from_s is not None:
         begin_s = cut.at_s + from_s
         is_within = any(one.begin_s - SLACK_S <= begin_s <= one.end_s - down_s + SLACK_S for one in fitting)

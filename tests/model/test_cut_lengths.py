@@ -6,8 +6,8 @@ import pytest
 
 from checkers.results.fault_course import CourseKind
 from lab.batch.partitions.cases import chosen_cuts, tables_with_cut, without_faults
-from lab.batch.partitions.figures import course_of
 from lab.batch.partitions.measured_cut import cut_of, with_cut
+from lab.batch.partitions.outages import course_of
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
 from lab.stages.loading.service_trends import LEAST_STAY_S
 from lab.stages.results.outcome import read_outcome

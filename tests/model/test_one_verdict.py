@@ -1,7 +1,6 @@
 """Each demand of a plan means the same to every command and function that judges as it does to `lab run`."""
 
 import functools
-import html
 import inspect
 import json
 import shlex
@@ -15,6 +14,7 @@ from lab.apps.programs.plan_demands import unjudged_demand_lines
 from lab.cli.main import main
 from lab.plan.small_tables import Judge
 from lab.stages.checking.options import RunOptions, apply_options
+from tests.batch_results import markdown_text
 from tests.model.judging_commands import ROWS, Case, recorded_case
 from tests.unit.checkers.story import Story
 
@@ -73,8 +73,9 @@ def test_a_cell_agrees_with_lab_run(row, column, case_of, tmp_path, monkeypatch)
         own_verdict = next(tmp_path.rglob("verdict.json"), None)  # some rows test the model broker
         remarks = (json.loads(own_verdict.read_text()) if own_verdict else case.stored)["remarks"]
         assert remarks
-        pages = [html.unescape(page.read_text()) for page in tmp_path.glob("runs/*-compared-*.html")]
-        printed = " ".join(" ".join([answer.text, *pages]).split())  # a comparison leaves some remarks to its page
+        files = (*tmp_path.glob("runs/*-compared-*.html"), *tmp_path.glob("runs/suite.html"), *tmp_path.glob("*/*.md"))
+        pages = [markdown_text(page.read_text()) for page in files]
+        printed = " ".join(" ".join([answer.text, *pages]).split())  # a table leaves most remarks to its page
         for remark in remarks:
             assert remark["text"] in printed or (remark["general_text"] or remark["text"]) in printed, answer.text
 

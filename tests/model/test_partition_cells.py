@@ -88,7 +88,7 @@ def test_without_a_follower_the_cell_counts_the_single_copies(tmp_path):
 def test_a_cut_under_which_nothing_is_delivered_stops_the_service(tmp_path):
     stalled = replace(MAJORITY, shape=replace(MAJORITY.shape, consumers=1), defects=(Defect(STANDSTILL, 12.0, 15.0),))
     (cell,) = cells_of(stalled, tmp_path, "leader-follower").values()
-    assert (cell["sends_down_s"], cell["stops_service"]) == (0, True)
+    assert (cell["sends_down_s"] < 1, cell["stops_service"]) == (True, True)
     assert cell["deliveries_down_s"] == pytest.approx(15, abs=1)
     assert cell["deliveries_down_from_s"] is not None
 
@@ -105,4 +105,4 @@ def test_a_wrong_figure_and_a_wrong_answer_are_caught(tmp_path):
     wrong = {"lost": 1, "single_copies": 9, "sends_down_s": 9.0, "takeover_s": 9.0, "deliveries_down_s": 9.0}
     for key, value in wrong.items():
         assert any(text.startswith(key) for text in wrong_statements(matrix | {"cells": [cell | {key: value}]}, truths))
-    assert list(wrong_statements(matrix | {"conclusion": "Cuts that lose messages: isolate-leader."}, truths))
+    assert list(wrong_statements(matrix | {"conclusion": "isolate-leader lost 7 messages."}, truths))

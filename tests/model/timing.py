@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from brokerlab.system import NotStored
-from lab.batch.comparison.figures import Run
+from lab.batch.table.figures import Run
 from lab.plan.schedules.randomness import random_stream
 from lab.stages.results.outcome import read_outcome
 from tests.model.answer import answer_about

@@ -6,7 +6,7 @@ python -m tools.campaigns.partitions --stored       # judges the stored runs aga
 
 import shlex
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
@@ -16,9 +16,13 @@ import msgspec
 
 from checkers.text.tables import render_markdown
 from lab.batch.origin import Origin, render_origins
-from lab.batch.partitions.figures import Figures, figures_of
 from lab.batch.partitions.measured_cut import cut_of, with_cut
+from lab.batch.partitions.outages import effects_of
 from lab.batch.suite_cells import INVALID, VALID
+from lab.batch.table import figures
+from lab.batch.table.data import linearizable_word
+from lab.batch.table.layout import what_happened
+from lab.batch.table.result import CellResult
 from lab.cli.run_and_judge import report_again
 from lab.interpreter import python_command
 from lab.recording.rundir import RunDir
@@ -105,37 +109,20 @@ def _judged_again(folder: str) -> Outcome:
 
 def _run(cell: Mapping[str, Any], folder: str) -> Run:
     """Return one run of a cell in the JSON of a matrix, with the failover by which that cell went on."""
-    failover = cell.get("failover_folder")
-    figures = figures_of([_judged_again(folder)], _judged_again(failover) if failover else None)
-    cut = cut_of(figures.shown)
+    of_cut = _judged_again(folder)
+    failover = figures.Run(None, _judged_again(further)) if (further := cell.get("failover_folder")) else None
+    effects, cut = effects_of([of_cut]), cut_of(of_cut)
+    result = CellResult(runs=[figures.Run(None, of_cut), *filter(None, [failover])], cut=effects, failover=failover)
     return Run(
         cut=cell["cut"],
-        verdict=figures.verdict,
-        what_happened="; ".join(plain_words(figures)),
-        lost=figures.lost or 0,
-        outage_s=round(figures.sends.seconds, 1) if figures.sends else 0.0,
-        linearizable=figures.linearizable,
+        verdict=result.verdict,
+        what_happened=what_happened(result),
+        lost=result.lost or 0,
+        outage_s=round(effects.sends.seconds, 1) if effects.sends else 0.0,
+        linearizable=linearizable_word(result),
         lasted_s=round(cut.lasted_s, 1) if cut else None,
-        known_defects=list(figures.worst.known_losses),
+        known_defects=list(result.worst.outcome.known_losses),
     )
-
-
-def plain_words(figures: Figures) -> Iterator[str]:
-    """Yield what became of the messages and of the sends, in words that need no legend."""
-    if figures.lost:
-        yield f"lost {figures.lost:,} messages" + " when the leader then failed" * figures.is_lost_by_failover
-    elif figures.single_copies:
-        yield f"{figures.single_copies:,} messages on one node only"
-    if (sends := figures.sends) is None:
-        yield "sends not measured"
-    elif sends.is_endless:
-        yield "not back after the healing"
-    elif sends.stops:
-        yield "partly " * sends.is_partial + "down during the cut"
-    elif figures.stops_service:
-        yield "deliveries stopped"
-    else:
-        yield f"down for {sends.seconds:.0f} s" if sends.seconds >= 1 else "kept serving"
 
 
 def render_section(calls: Mapping[str, Sequence[Call]]) -> str:

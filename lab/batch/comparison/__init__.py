@@ -1,1 +1,1 @@
-"""`lab run --vary`: one plan with several settings, each with the same seeds, and the table of their results."""
+"""`lab run --vary`: one plan with several settings, each with the same seeds. `lab compare`: two stored runs."""

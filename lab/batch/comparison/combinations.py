@@ -65,6 +65,16 @@ class Combination:
         pairs = (f"{key}={value}" for key, value in self.shown_values.items() if value and key not in self.own_values)
         return " ".join(filter(None, [self.name, *pairs]))
 
+    @property
+    def short_label(self) -> str:
+        """Its values, with their keys only where they say nothing alone: ``dledger rate=50``."""
+        words = [
+            value if value[0].isalpha() and len(value) > len("false") else f"{key}={value}"
+            for key, value in self.shown_values.items()
+            if value and key not in self.own_values
+        ]
+        return " ".join(filter(None, [self.name, *words]))
+
     def values_of(self, names: Collection[str]) -> tuple[str, ...]:
         """Return its values for these options, and for the keys in the plan's tables of these names."""
         return tuple(value for key, value in self.values.items() if _name_of(key).partition(".")[0] in names)

@@ -75,8 +75,6 @@ class Phrases(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The headings, and the templates for measured figures, in one language."""
 
     introduction: str
-    question: str
-    advice: str
     own_nodes: str
     simulated: str
     with_java_client: str

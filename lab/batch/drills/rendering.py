@@ -1,4 +1,4 @@
-"""Renders the drills with their figures: as sections of the manual, a suite's table, and a list for a terminal."""
+"""Renders the drills with their figures: as sections of the manual, and as a list for a terminal."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -8,7 +8,6 @@ from checkers.document.terminal import to_terminal
 from checkers.facts.service.downtime import Affected, Downtime
 from checkers.results.summary import Interval, outage_text
 from checkers.text.escaping import markdown_cell
-from checkers.text.tables import render_markdown
 from lab.batch.drills.catalogue import ENGLISH, Drill, Extra, Phrases, catalogue
 from lab.batch.drills.figures import Column, Figures
 from lab.batch.origin import render_origins
@@ -116,21 +115,6 @@ def origin_lines(columns: Sequence[Column], language: str = ENGLISH) -> Iterator
     for column in (column for column in columns if column.figures):
         origins = render_origins((figures.origin for figures in column.figures.values()), phrases.origin)
         yield f"{column_title(column, language)}{phrases.colon}{origins}"
-
-
-def render_table(columns: Sequence[Column], language: str = ENGLISH) -> str:
-    """Return the Markdown table of all drills that have figures in one of the columns."""
-    phrases = catalogue().phrases[language]
-    rows = []
-    for drill in catalogue().drills:
-        figures = [column.figures.get(drill.name) for column in columns]
-        if any(figures):
-            texts = drill.texts[language]
-            cells = [markdown_cell(render_figures(each, language, drill.shows)) for each in figures]
-            question = f"**{texts.question}**<br>`{drill.command()}`"
-            rows.append((question, f"{texts.answer}<br>{texts.advice}", *cells))
-    titles = [markdown_cell(column_title(column, language)) for column in columns]
-    return render_markdown((phrases.question, phrases.advice, *titles), rows)
 
 
 def render_sections(column: Column, language: str) -> str:

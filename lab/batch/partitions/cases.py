@@ -54,6 +54,8 @@ class Cluster:
     """The names of the cuts between its roles that were not chosen."""
     settings: Sequence[str] = ()
     """Those on which durability and failover depend, each with its origin."""
+    described: Mapping[str, Any] = field(default_factory=dict)
+    """Fields for the `CellResult` of each of its cells."""
     shortened_timers: Sequence[str] = ()
     to_copy: Remedy = field(default_factory=Remedy)
     """With it, a leader acknowledges nothing that only it has."""

@@ -1,9 +1,8 @@
-"""Carries out the runs of a partition matrix, and holds what its screen, its page and its JSON show."""
+"""Carries out the runs of a partition matrix: each cut alone, and then with a failover where that can lose messages."""
 
 import dataclasses
 import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from statistics import mean
@@ -11,16 +10,19 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from checkers.declarations.remedy import combined
 from checkers.results.result_warnings import Figure, WarningKind
+from checkers.text.formatting import listed
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import Examine
-from lab.batch.origin import Origin
 from lab.batch.partitions.cases import Case, Cluster
-from lab.batch.partitions.figures import Figures, course_of, figures_of
 from lab.batch.partitions.measured_cut import with_cut
+from lab.batch.partitions.outages import course_of, effects_of
 from lab.batch.suite import Execution, TableRuns
-from lab.batch.suite_cells import MORE_RUNS, Cell, CellRun, next_run
-from lab.batch.suite_table import Table, TableCell, build_table, render_outcome
+from lab.batch.suite_cells import MORE_RUNS, Cell, CellRun, next_run, render_outcome
+from lab.batch.table.figures import Run
+from lab.batch.table.layout import what_happened
+from lab.batch.table.result import BatchResult, CellResult
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.plan import Plan
 from lab.plan.schedules.cuts import NamedCut
@@ -30,43 +32,9 @@ from lab.stages.results.outcome import Outcome
 USUAL_OVERHEAD_S: Final = 30.0
 """The start, the warm-up and the drain of a real run, until one has ended."""
 _ANSWERED_BY_CELLS: Final = (WarningKind.NO_FAILOVER, WarningKind.NO_FAILOVER_NEEDED)
+_LINKS: Final = "In the name of a cut, L leads, and A and B follow. L>A loses the packets from L to A, and L<>A all."
 
 Key = tuple[str, str]
-
-
-@dataclass(frozen=True)
-class Matrix:
-    """A matrix with the runs that have ended. `figures` has all cells in the order of the table, and `took_s` is the
-    time of the last call."""
-
-    table: Table
-    figures: Mapping[Key, Figures]
-    cuts: Mapping[str, NamedCut] = field(default_factory=dict)
-    clusters: Mapping[str, Cluster] = field(default_factory=dict)
-    notes: Sequence[str] = ()
-    limits: Sequence[str] = ()  # notes that decide whether the result holds for the user
-    took_s: float = 0.0
-    is_interrupted: bool = False
-    untested: Sequence[str] = ()  # sentences about what the audit of a user's files finds, and no run can refute
-
-    @property
-    def origins(self) -> list[Origin]:
-        """Those of all runs."""
-        return [run.origin for cell in self.table.cells for run in cell.runs if run.origin]
-
-    @property
-    def verdicts(self) -> list[str]:
-        """The verdicts of all runs, and an unknown one for each unfinished cell and each untested harm."""
-        cells = self.figures.values()
-        unknown = sum(cell.is_unfinished for cell in cells) + len(self.untested)
-        return [run.verdict for cell in cells for run in cell.runs] + ["unknown"] * unknown
-
-    def heading(self, column: str) -> str:
-        """Return the label of a column without its key, if all columns have that one key and the value is a name."""
-        labels = self.table.configurations
-        has_one_key = all(one.count("=") == 1 for one in labels) and len({one.split("=")[0] for one in labels}) == 1
-        value = column.partition("=")[2]
-        return value if has_one_key and value[:1].isalpha() and value not in ("true", "false") else column
 
 
 def run_matrix(
@@ -75,18 +43,16 @@ def run_matrix(
     execution: Execution,
     show: Show,
     *,
-    command: Callable[[Cell], Sequence[str]],
+    title: str,
     clusters: Mapping[str, Cluster] | None = None,
     seed_count: int = 1,
-    notes: Sequence[str] = (),
-    limits: Sequence[str] = (),
     examine: Examine = with_cut,
-) -> Matrix:
+) -> BatchResult:
     """Carry out the runs that `file` lacks, until Ctrl-C, and return the matrix. The runs stay beside the file.
 
     Each cut runs alone first, which measures its outages. If it leaves acknowledged messages on a leader alone, its
-    cell goes on with a run that loses this leader before the healing. `clusters` are those of the columns, and
-    `command` returns what repeats a cell that has no run. Raises LabError.
+    cell goes on with a run that loses this leader before the healing. `clusters` are those of the columns.
+    Raises LabError.
     """
     clusters = {case.column: (clusters or {}).get(case.column, Cluster()) for case in cases}
     cells = {case.key: _cell(case) for case in cases}
@@ -101,8 +67,8 @@ def run_matrix(
         return replace(plan, seed=seed)
 
     def describe(cell: Cell, outcome: Outcome) -> str:
-        figures = figures_of([outcome])
-        return f"{_name(cell)}: {f'{outcome.verdict}, ' * outcome.ran}{figures.text}"
+        happened = what_happened(CellResult(runs=[Run(None, outcome)], cut=effects_of([outcome])))
+        return f"{_name(cell)}: {f'{outcome.verdict}, {happened}' if outcome.ran else render_outcome(outcome)}"
 
     def lacking_counts() -> dict[Key, int]:
         unfinished = (cell for cell in cells.values() if next_run(cell, runs.of(cell), seed_count))
@@ -124,9 +90,6 @@ def run_matrix(
         due = {key: _failover(cell, runs.of(cell), cuts[key[0]], clusters[key[1]]) for key, cell in cells.items()}
         return {key: failover for key, failover in due.items() if failover}
 
-    def command_of(cell: Cell, run: CellRun | None) -> Sequence[str]:
-        return ("lab", "replay", run.outcome.folder) if run and run.outcome.folder else command(cell)
-
     batch = [seed_count, *(cell.fingerprint for cell in cells.values())]
     with sigterm_as_interrupt(), TableRuns(file, batch, file.parent, execution, show, examine) as runs:
         runs.carry_out(list(cells.values()), plan_of_cell, repeat=seed_count, describe=describe, progress=progress)
@@ -138,25 +101,44 @@ def run_matrix(
                 progress=lambda running: f"running: {', '.join(map(_name, running))}",
             )
         runs.finish_if_all_ran()
-    failover_runs = {key: runs.of(failover.cell) for key, failover in due_failovers().items()}
-    unfinished = {*lacking_counts(), *(key for key, ended in failover_runs.items() if not ended)}
+    lacking, failovers = lacking_counts(), due_failovers()
 
-    def shown_runs(cell: Cell) -> list[CellRun]:
-        of_failover = (_without_warnings(run, of_outages=True) for run in failover_runs.get(cell.key, ()))
-        return [*map(_without_warnings, runs.of(cell)), *of_failover]
+    def result_of(cell: Cell) -> CellResult:
+        cluster = clusters[cell.configuration]
+        result = runs.result(cell, **cluster.described)
+        of_cut = [*map(_without_warnings, result.runs)]
+        if cell.expected:  # its plan has its own failover, and its further runs replace an unknown one
+            effects = dataclasses.replace(effects_of([result.worst.outcome]), single_copies=0)
+            return dataclasses.replace(result, runs=of_cut, cut=effects, missing_runs=lacking.get(cell.key, 0))
+        due = failovers.get(cell.key)
+        further = [_without_warnings(run, of_outages=True) for run in (runs.result(due.cell).runs if due else ())]
+        result = dataclasses.replace(
+            result,
+            runs=[*of_cut, *further],
+            missing_runs=lacking.get(cell.key, 0) + bool(due and not further),
+            cut=effects_of([run.outcome for run in of_cut]),
+            failover=next(iter(further), None),
+        )
+        if not (result.cut and result.cut.single_copies):
+            return result
+        remedy = replace(combined([cluster.to_copy, result.advice]), drawback=cluster.to_copy.drawback)
+        return dataclasses.replace(result, remedy=remedy)
 
-    def figures(cell: TableCell) -> Figures:
-        key = cell.cell.key
-        if cell.cell.expected:  # its plan has its own failover, and its further runs replace an unknown one
-            return dataclasses.replace(figures_of([cell.outcome] * bool(cell.runs)), single_copies=0)
-        of_cut = [run.outcome for run in sorted(runs.of(cell.cell), key=lambda run: run.seed)]
-        of_failover = next((run.outcome for run in failover_runs.get(key, ())), None)
-        return figures_of(of_cut, of_failover, is_unfinished=key in unfinished)
+    results = [*map(result_of, cells.values())]
+    limits = [*_limits(results, clusters), *[_LINKS] * any(cut.signs for cut in cuts.values())]
+    return BatchResult(title, results, "cut", title_names_system=True, limits=limits)
 
-    simulated = all(plan.simulated for plan in plans.values())
-    table = build_table(list(cells.values()), shown_runs, command_of, simulated=simulated)
-    by_key = {cell.cell.key: figures(cell) for cell in table.cells}
-    return Matrix(table, by_key, cuts, clusters, notes, limits, time.monotonic() - began_s, runs.interrupted)
+
+def _limits(cells: Sequence[CellResult], clusters: Mapping[str, Cluster]) -> Iterator[str]:
+    """Yield how many cuts were not chosen, and the lab's shortened timers if a failover or a pause shows them."""
+    tried = {cell.row for cell in cells}
+    if untried := {name for cluster in clusters.values() for name in cluster.untried} - tried:
+        yield f"These are {len(tried)} of {len(tried) + len(untried)} cuts; --cuts roles has the others."
+    effects = [cell.cut for cell in cells if cell.cut]
+    has_takeover = any((course := course_of(cut.shown)) and course.takeover_s is not None for cut in effects)
+    timers = dict.fromkeys(timer for cluster in clusters.values() for timer in cluster.shortened_timers)
+    if timers and (has_takeover or any(not outage.stops for cut in effects for outage in cut.outages)):
+        yield f"The times are those of the lab's shorter timers: {listed(timers)}."
 
 
 class _Failover(NamedTuple):
@@ -178,14 +160,14 @@ def _failover(cell: Cell, ended: Sequence[CellRun], cut: NamedCut, cluster: Clus
     return _Failover(further, partial(cluster.with_failover, cut, group))
 
 
-def _without_warnings(run: CellRun, *, of_outages: bool = False) -> CellRun:
+def _without_warnings(run: Run, *, of_outages: bool = False) -> Run:
     """Return a run without the warnings that its cell answers, and without those `of_outages` that it does not show."""
     kept = [one for one in run.outcome.remarks if one.kind not in _ANSWERED_BY_CELLS]
     if of_outages:
         kept = [
             one for one in kept if one.kind is not WarningKind.AFTER_ELECTION and Figure.DOWNTIME not in one.figures
         ]
-    return replace(run, outcome=dataclasses.replace(run.outcome, remarks=tuple(kept)))
+    return dataclasses.replace(run, outcome=dataclasses.replace(run.outcome, remarks=tuple(kept)))
 
 
 def _name(cell: Cell) -> str:

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import cache, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -24,12 +24,17 @@ from lab.cli.options.compared_by_plan import varied_by_plan
 from lab.cli.run_and_judge import tables_to_run
 from lab.errors import LabError, PlanError, SetupError
 from lab.plan.mistakes import Mistake, refusal
+from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import CUTS, FURTHER_CELL, VARY
 from lab.plan.settings.assignments import slots_in
+from lab.plan.settings.resolved import Resolved
+from lab.plan.settings.sentences import shown_settings, shown_text
 from lab.plan.shipped_plans import find_plan
 from lab.plan.toml_reader import read_source
 from lab.stages.checking.options import RunOptions, option_origins
 from lab.systems.registry import driver_of
+
+_LOAD_KEYS: Final = ("workload", "client", "rate", "clients", "operation_timeout")
 
 
 def _further_cells(path: Path) -> list[FurtherCell]:
@@ -96,6 +101,25 @@ def _replaced_settings(path: Path | None, options: RunOptions, draft: Draft) -> 
     for setting in options.settings:
         if not replaced.isdisjoint(option_origins(unvaried, RunOptions(settings=(setting,)))):
             yield f"Left out: --set {setting.partition('=')[0].strip()}, since the varied values replace it."
+
+
+def settings_in_force(cells: Sequence[tuple[Plan, Resolved | None]]) -> list[dict[str, str]]:
+    """Return for each cell its shape, its load, and its values of all settings that any cell lists, without secrets. A
+    cell lacks the settings that have no effect in its system or mode."""
+    listed = [shown_settings(settings) if settings else () for _, settings in cells]
+    keys = dict.fromkeys((one.role, one.name) for shown in listed for one in shown)
+    tables = []
+    for plan, settings in cells:
+        values = {f"cluster.{key}": getattr(plan.cluster, key) for key in ("mode", "groups", "replicas")}
+        values |= {f"load.{key}": getattr(plan.load, key) for key in _LOAD_KEYS}
+        for role, name in keys:
+            has_role = settings and (not role or settings.context.roles.get(role))
+            if settings and has_role and name in settings.declared and settings.applies(name):
+                value = settings.in_force(name, role)
+                text = shown_text(settings, value.key, value.text) if value else ""
+                values[f"{role}.{name}".removeprefix(".")] = text or "not set"
+        tables.append({key: str(value) for key, value in values.items() if value})
+    return tables
 
 
 @contextmanager

@@ -1,34 +1,31 @@
 """`lab run --vary` and `--seeds`: checks all cells, carries out the runs that they lack, and renders the table."""
 
-import shutil
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any, Final
 
 import click
 
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.text.escaping import visible_line
-from checkers.text.formatting import many
+from checkers.text.formatting import listed, many
 from checkers.text.passwords import masked_command
 from lab.batch.admission import Demand, simulations_at_once
 from lab.batch.attempts import plan_digest, short_digest
 from lab.batch.comparison.combinations import Combination
-from lab.batch.comparison.data import render_csv, render_json
 from lab.batch.comparison.equal_faults import have_equal_faults
-from lab.batch.comparison.figures import CellResult, Comparison, Run
 from lab.batch.comparison.fitting import Draft
 from lab.batch.comparison.guarantee import Guarantee
-from lab.batch.comparison.notes import footnotes
-from lab.batch.comparison.page import write_files
-from lab.batch.comparison.screen import render_text
 from lab.batch.comparison.stored_results import StoredCell, stored_results
-from lab.batch.comparison.table import title
 from lab.batch.plan_demand import plan_demand
 from lab.batch.suite import Execution, TableRuns
-from lab.batch.suite_cells import Cell
-from lab.batch.suite_table import render_outcome
-from lab.cli.batches.comparison_cells import cell_drafts, errors_of, stored_cells
+from lab.batch.suite_cells import Cell, render_outcome
+from lab.batch.table.data import publish, render_csv, render_json
+from lab.batch.table.documents import render_screen
+from lab.batch.table.result import BatchResult, CellResult
+from lab.cli.batches.comparison_cells import cell_drafts, errors_of, settings_in_force, stored_cells
 from lab.cli.console import enter_namespace
 from lab.cli.options.compared_by_plan import varied_by_plan
 from lab.cli.options.comparison_options import ComparisonOptions
@@ -37,7 +34,7 @@ from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.hosts.privileges.sudo_user import lab_command
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.plan import Plan
-from lab.plan.settings.sentences import shown_settings
+from lab.plan.settings.resolved import Resolved
 from lab.plan.shipped_plans import find_plan
 from lab.plan.system_names import release_text
 from lab.show import progress_display
@@ -46,12 +43,15 @@ from lab.stages.checking.machine import refuse_lacking
 from lab.stages.checking.options import RunOptions
 from lab.stages.checking.reachable_gates import refuse_unreachable_gates
 from lab.stages.foreign_programs import needs_own_machine, render_foreign_programs
-from lab.stages.results.expectation import worst_verdict_code
-from lab.stages.results.last_screen import COLUMNS
 from lab.stages.results.outcome import Outcome
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.stages.run_size import JUDGING_BYTES, MB, run_size
 from lab.systems.registry import driver_of
+
+_UNEQUAL_FAULTS: Final = (
+    "The cells meet different faults, since adaptive faults stay within what each cell promises to survive. "
+    "To rank the cells, write the same faults for all as [[fault]]."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class _CheckedCell:
     fingerprint: str
     remarks: Sequence[str]
     notices: Sequence[str]  # about the programs that the plan runs
-    settings: dict[str, str] = field(default_factory=dict)
+    settings: Resolved | None = None
     demand: Demand = field(default_factory=Demand)
     guarantee: Guarantee | None = None
     ignored_keys: Sequence[str] = ()
@@ -73,22 +73,20 @@ class _CheckedCell:
     def first_plan(self) -> Plan:
         return next(iter(self.plans.values()))
 
-    def result(self, runs: Sequence[Run] = ()) -> CellResult:
+    def described(self, settings: dict[str, str]) -> CellResult:
+        """Return what is known of it before its runs."""
         cluster = self.first_plan.cluster
-        system = release_text(cluster.system, cluster.version or "")
-        system += " (simulated)" if self.first_plan.simulated else ""
-        by_seed = tuple(sorted(runs, key=lambda run: run.seed))
         return CellResult(
-            self.combination.shown_values,
-            system,
-            by_seed,
-            notes=self.remarks,
-            replicas=max(cluster.nodes, default=None),
-            guarantee=self.guarantee,
-            stored=self.stored,
+            column=self.combination.short_label,
+            missing_runs=len(self.plans),
+            cluster=subject_of(self.first_plan),
+            values=self.combination.shown_values,
+            settings=settings,
             name=self.combination.name,
-            own_keys=self.combination.own_values.keys(),
-            ignored_keys=self.ignored_keys,
+            notes=[ResultWarning(WarningKind.CAVEAT, text) for text in self.remarks],
+            guarantee=self.guarantee,
+            replicas=max(cluster.nodes, default=None),
+            stored=self.stored,
         )
 
 
@@ -107,35 +105,53 @@ def run_comparison(
         execution = replace(execution, jobs=1)
     elif execution.simulate and asked.jobs is None:
         execution = replace(execution, jobs=simulations_at_once(demands=[cell.demand for cell in cells]))
-    description = cells[0].first_plan.text if varied_by_plan(path) else ""  # other plans describe a single run
-    comparison = Comparison(
-        plan=cells[0].first_plan.name,
-        seeds=list(cells[0].plans),
-        cells=[cell.result() for cell in cells],
-        remarks=[*filter(None, [description]), *about_left_out],
+    plan, seeds = cells[0].first_plan, list(cells[0].plans)
+    systems = " and ".join(dict.fromkeys(system_of(cell.first_plan) for cell in cells))
+    settings = settings_in_force([(cell.first_plan, cell.settings) for cell in cells])
+    limits = [] if has_equal_faults else [_UNEQUAL_FAULTS]
+    if ignored := dict.fromkeys(key for cell in cells for key in cell.ignored_keys):
+        limits.append(f"These servers ignore {listed(ignored)}, so the table does not show the effect.")
+    result = BatchResult(
+        f"{plan.name} on {systems}, {f'seeds {seeds[0]} to {seeds[-1]}' if seeds[1:] else f'seed {seeds[0]}'}",
+        [*map(_CheckedCell.described, cells, settings, strict=True)],
         command=masked_command(lab_command(*sys.argv[1:])),
-        fixed_settings=_fixed_settings(cells),
+        title_names_system=True,
+        limits=limits,
+        notes=[*[plan.text] * bool(plan.text and varied_by_plan(path)), *about_left_out],  # others describe one run
         has_equal_faults=has_equal_faults,
         stored_servers=shipped.servers if shipped else "",
         recommendation=shipped.recommendation if shipped else None,
     )
+    keys = {"plan": plan.name, "seeds": seeds}
     if dry_run:
         labels = [cell.combination.label for cell in cells]
-        lines = [*_announcement(comparison, cells), *(f"  {label}" for label in labels if label)]
-        return ExitCode.VALID, render_json(comparison) if as_json else "\n".join(map(visible_line, lines))
+        lines = [*_announcement(result, cells), *(f"  {label}" for label in labels if label)]
+        return ExitCode.VALID, render_json(result, **keys) if as_json else "\n".join(map(visible_line, lines))
     digest = short_digest("".join(plan_digest(plan) for cell in cells for plan in cell.plans.values()))
-    page = out / f"{comparison.plan}{COMPARED}{digest}.html"
-    comparison = _with_runs(comparison, cells, execution, page.with_suffix(".jsonl"))
-    write_files(comparison, page)
-    code = worst_verdict_code([run.outcome.verdict for run in comparison.runs] + ["unknown"] * comparison.missing_runs)
-    if as_json:
-        return code, render_json(comparison)
-    if asked.as_csv:
-        for line in footnotes(comparison).lines():  # a CSV has no place for what limits its figures
-            click.echo(line, err=True)
-        return code, render_csv(comparison)
-    last_line = f"page: {page} (all figures and remarks)"
-    return code, render_text(comparison, max(shutil.get_terminal_size().columns, COLUMNS), last_line)
+    page = out / f"{plan.name}{COMPARED}{digest}.html"
+    result = _with_runs(result, cells, execution, page.with_suffix(".jsonl"))
+    return result.exit_code, published_text(result, page, keys, as_json=as_json, as_csv=asked.as_csv)
+
+
+def published_text(result: BatchResult, page: Path, keys: dict[str, Any], *, as_json: bool, as_csv: bool) -> str:
+    """Write the files of a comparison or a matrix, and return its text for stdout. `keys` join those of its JSON."""
+    publish(result, page, **keys)
+    if not as_csv:
+        return render_json(result, **keys) if as_json else render_screen(result, page)
+    for line in (*map(visible_line, result.limits), *result.footnotes.lines()):  # a CSV has no place for them
+        click.echo(line, err=True)
+    return render_csv(result)
+
+
+def system_of(plan: Plan) -> str:
+    """Return the servers of a plan with their release, and whether they are simulated."""
+    return release_text(plan.cluster.system, plan.cluster.version or "") + " (simulated)" * plan.simulated
+
+
+def subject_of(plan: Plan) -> str:
+    """Return the servers of a plan with their mode and their planted flaws."""
+    mode = [f"mode {plan.cluster.mode}"] if plan.cluster.mode and driver_of(plan).modes() else []
+    return ", ".join([system_of(plan), *mode, *(f"flaw {flaw}" for flaw in plan.flaws)])
 
 
 def prepared_execution(
@@ -194,7 +210,7 @@ def _checked_cell(draft: Draft, seeds: Sequence[int], *, runs_here: bool) -> _Ch
         plan_digest(checked.plan) + (driver_of(checked.plan).programs_digest(checked.plan) if runs_here else ""),
         (*draft.notes, *checked.remarks),
         notices,
-        _settings(checked),
+        checked.settings,
         _demand(checked),
         _guarantee(checked),
         _ignored_keys(combination, checked),
@@ -219,44 +235,25 @@ def _demand(checked: CheckedPlan) -> Demand:
     return replace(usual, memory_bytes=usual.memory_bytes + growth_bytes)
 
 
-def _settings(checked: CheckedPlan) -> dict[str, str]:
-    """Return the shape and the load of a cell, and the settings that a run's result lists, without secrets."""
-    cluster, load = checked.plan.cluster, checked.plan.load
-    values = {f"cluster.{key}": getattr(cluster, key) for key in ("mode", "groups", "replicas")}
-    values |= {
-        f"load.{key}": getattr(load, key) for key in ("workload", "client", "rate", "clients", "operation_timeout")
-    }
-    values |= {f"{one.role}.{one.name}".removeprefix("."): one.value for one in shown_settings(checked.settings)}
-    return {key: str(value) for key, value in values.items() if value}
-
-
-def _fixed_settings(cells: Sequence[_CheckedCell]) -> list[str]:
-    """Return the settings on which all cells that have them agree."""
-    values_of: dict[str, set[str]] = {key: {""} for key in cells[0].combination.values}  # masked values look equal
-    for cell in cells:
-        for key, value in cell.settings.items():
-            values_of.setdefault(key, set()).add(value)
-    return [f"{key}={value}" for key, (value, *others) in values_of.items() if value and not others]
-
-
-def _announcement(comparison: Comparison, cells: Sequence[_CheckedCell]) -> Iterator[str]:
+def _announcement(result: BatchResult, cells: Sequence[_CheckedCell]) -> Iterator[str]:
     yield from dict.fromkeys(notice for cell in cells for notice in cell.notices)
-    yield from footnotes(comparison).lines(None)
-    yield f"{title(comparison)}: {many(comparison.missing_runs, 'run')}"
+    yield from (*result.notes, *result.limits, *result.footnotes.lines(None))
+    yield f"{result.title}: {many(result.missing_runs, 'run')}"
 
 
-def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution: Execution, file: Path) -> Comparison:
-    """Carry out the runs that `file` lacks, until Ctrl-C. Return the comparison with all that have ended."""
+def _with_runs(result: BatchResult, cells: Sequence[_CheckedCell], execution: Execution, file: Path) -> BatchResult:
+    """Carry out the runs that `file` lacks, until Ctrl-C. Return the result with all that have ended."""
+    seeds = list(cells[0].plans)
     show = progress_display()
-    for line in _announcement(comparison, cells):
+    for line in _announcement(result, cells):
         show.line(line)
     checked_of = {
         Cell(
             scenario=f"cell-{number}",
-            text=checked.combination.label or comparison.plan,
+            text=checked.combination.label or checked.first_plan.name,
             configuration="",
             expected=None,
-            seed=comparison.seeds[0],
+            seed=seeds[0],
             rate=checked.first_plan.load.rate,
             more_runs=0,  # a further seed would make the cells unequal
             fingerprint=checked.fingerprint,
@@ -269,15 +266,13 @@ def _with_runs(comparison: Comparison, cells: Sequence[_CheckedCell], execution:
         return checked_of[cell].plans[seed]
 
     def describe(cell: Cell, outcome: Outcome) -> str:
-        place = f"{len(runs.ended)} of {comparison.missing_runs}"
+        place = f"{len(runs.ended)} of {result.missing_runs}"
         return f"{place}: {cell.text}, seed {runs.ended[-1].seed}: {render_outcome(outcome)}"
 
     fingerprints = [cell.fingerprint for cell in cells]
     with sigterm_as_interrupt(), TableRuns(file, fingerprints, file.parent, execution, show) as runs:
-        runs.carry_out(list(checked_of), plan_of_cell, repeat=len(comparison.seeds), describe=describe, in_turns=True)
+        runs.carry_out(list(checked_of), plan_of_cell, repeat=len(seeds), describe=describe, in_turns=True)
         runs.finish_if_all_ran()
-    results = [
-        checked.result([Run(run.seed, run.shown_outcome, runs.is_earlier(run)) for run in runs.of(cell)])
-        for cell, checked in checked_of.items()
-    ]
-    return replace(comparison, cells=results, origins=[run.origin for run in runs.ended if run.origin])
+    ended = (runs.result(cell).runs for cell in checked_of)
+    pairs = zip(result.cells, ended, strict=True)
+    return replace(result, cells=[replace(cell, runs=own, missing_runs=len(seeds) - len(own)) for cell, own in pairs])

@@ -1,19 +1,19 @@
 """`lab run partitions` and `lab run --cuts`: checks all cells of the matrix, runs them, and renders the result."""
 
 import contextlib
-import shlex
-import shutil
 import sys
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
 from checkers.declarations.claims import Claims
 from checkers.declarations.remedy import Remedy
+from checkers.document.blocks import Facts, Section
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command
@@ -36,11 +36,9 @@ from lab.batch.partitions.cases import (
     without_faults,
 )
 from lab.batch.partitions.matrix import run_matrix
-from lab.batch.partitions.page import render_csv, render_json, write_files
-from lab.batch.partitions.screen import render_matrix
 from lab.batch.plan_demand import plan_demand
-from lab.cli.batches.comparison_cells import cell_drafts, errors_of
-from lab.cli.batches.comparison_run import prepared_execution
+from lab.cli.batches.comparison_cells import cell_drafts, errors_of, settings_in_force
+from lab.cli.batches.comparison_run import prepared_execution, published_text, subject_of
 from lab.cli.options.comparison_options import ComparisonOptions
 from lab.errors import ExitCode, NotSurveyedError, PlanError, SetupError
 from lab.hosts.privileges.sudo_user import lab_command
@@ -50,7 +48,6 @@ from lab.plan.planfile import without_consumers
 from lab.plan.schedules.cuts import NamedCut
 from lab.plan.settings.resolved import Resolved
 from lab.plan.settings.sentences import shortened_timers, shown_settings
-from lab.plan.system_names import release_text
 from lab.plan.topology import topology_of
 from lab.show import progress_display
 from lab.stages.checking.checked_plan import check_tables, plan_to_show
@@ -58,8 +55,6 @@ from lab.stages.checking.machine import refuse_lacking
 from lab.stages.checking.options import RunOptions
 from lab.stages.checking.reachable_gates import refuse_unreachable_gates
 from lab.stages.foreign_programs import needs_own_machine, render_foreign_programs
-from lab.stages.results.expectation import worst_verdict_code
-from lab.stages.results.last_screen import COLUMNS
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.systems.interface.plan_settings import origins_in
 from lab.systems.registry import driver_of
@@ -68,12 +63,18 @@ lazy from lab.advice.discovery.misread_lines import misread_report
 lazy from lab.cli.batches.audit_doubt import audit_doubt
 lazy from lab.cli.plan_of_files import configuration_with_files
 
+_ISOLATION: Final = (
+    "isolate-leader also cuts the clients off the leader; its match in `lab assess` is pause-leader. The assessment's "
+    "isolate-leader leaves them connected, as split-clients does for half of them."
+)
+
 
 @dataclass(slots=True)
 class _Column:
     """The cells of one cluster. `notes` belong to the result, and `notices` are about the programs that it runs."""
 
-    subject: str
+    plan: Plan
+    settings: Resolved
     knows_timers: bool
     cluster: Cluster
     cases: list[Case] = field(default_factory=list)
@@ -96,7 +97,7 @@ def run_partitions(
     refuse_too_many(seed_count * len(cases))
     untested, limits, about_files = _about_files(path, drafts)
     notes = list(dict.fromkeys([*notes, *about_files, *(note for column in columns for note in column.notes)]))
-    title = f"Partitions of {'; '.join(dict.fromkeys(column.subject for column in columns))}"
+    title = f"Partitions of {'; '.join(dict.fromkeys(subject_of(column.plan) for column in columns))}"
     notices = dict.fromkeys(notice for column in columns for notice in column.notices)
     announcement = [*notices, *notes, *limits, *untested, f"{title}: {many(seed_count * len(cases), 'run')}"]
     if dry_run:
@@ -106,26 +107,40 @@ def run_partitions(
     show = progress_display()
     for line in announcement:
         show.line(line)
-    command = masked_command(lab_command(*sys.argv[1:]))
     digest = short_digest(" ".join(case.fingerprint for case in cases))
     page = out / f"{drafts[0].plan.name}{COMPARED}{digest}.html"
-    matrix = run_matrix(
-        cases,
-        page.with_suffix(".jsonl"),
-        execution,
-        show,
-        command=lambda _: shlex.split(command),
-        clusters={column.cases[0].column: column.cluster for column in columns},
-        seed_count=seed_count,
-        notes=notes,
-        limits=limits,
+    clusters, began_s = _clusters(drafts, columns), time.monotonic()
+    file = page.with_suffix(".jsonl")
+    result = run_matrix(cases, file, execution, show, title=title, clusters=clusters, seed_count=seed_count)
+    settings = {label: cluster.settings for label, cluster in clusters.items()}
+    deciding = Facts([(label or "settings", ", ".join(own)) for label, own in settings.items() if own])
+    result = replace(
+        result,
+        command=masked_command(lab_command(*sys.argv[1:])),
+        doubts=untested,
+        limits=[*result.limits, *limits],
+        notes=[*notes, *[_ISOLATION] * any(case.cut.name == "isolate-leader" for case in cases)],
+        appendix=[Section("The settings that decide", [deciding])],
     )
-    matrix = replace(matrix, untested=untested)
-    write_files(matrix, page, title, command)
-    code = worst_verdict_code(matrix.verdicts)
-    if as_json or asked.as_csv:
-        return code, render_json(matrix, title, command) if as_json else render_csv(matrix)
-    return code, render_matrix(matrix, page, max(shutil.get_terminal_size().columns, COLUMNS))
+    keys = {
+        "took_s": round(time.monotonic() - began_s),
+        "simulated": all(case.plan.simulated for case in cases),
+        "settings": settings,
+        "notes": [*result.limits, *notes],
+    }
+    return result.exit_code, published_text(result, page, keys, as_json=as_json, as_csv=asked.as_csv)
+
+
+def _clusters(drafts: Sequence[Draft], columns: Sequence[_Column]) -> dict[str, Cluster]:
+    """Return the cluster of each column by its label, with the settings by which it differs from the others."""
+    in_force = settings_in_force([(column.plan, column.settings) for column in columns])
+    clusters = {}
+    for draft, column, settings in zip(drafts, columns, in_force, strict=True):
+        one = draft.combination
+        names = {"column": one.short_label, "heading": one.label, "name": one.name, "cluster": subject_of(column.plan)}
+        described = {**names, "values": one.shown_values, "settings": settings}
+        clusters[one.label] = replace(column.cluster, described=described)
+    return clusters
 
 
 def _about_files(path: Path | None, drafts: Sequence[Draft]) -> tuple[list[str], list[str], list[str]]:
@@ -159,7 +174,7 @@ def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: boo
             with_failover=partial(_with_failover, tables, draft.source, cluster) if claims.lagging_may_lead else None,
         )
         column = _Column(
-            _subject(cluster), knows_timers, described, notices=[*render_foreign_programs(cluster), *notices]
+            cluster, settings, knows_timers, described, notices=[*render_foreign_programs(cluster), *notices]
         )
         column.notes += [f"{label}: {note}" if label else note for note in (*draft.notes, *about_equal_cuts)]
         if draft.source.tables.keys() & {"fault", "nemesis"}:
@@ -171,14 +186,6 @@ def _column(draft: Draft, words: Sequence[str], *, runs_here: bool, dry_run: boo
             fingerprint = short_digest(" ".join(filter(None, (plan_digest(plan), plan_digest(cluster), programs))))
             column.cases.append(Case(cut, label, plan, fingerprint=fingerprint, demand=demand))
     return column
-
-
-def _subject(plan: Plan) -> str:
-    """Return what the title says about a cluster: its system, its mode, and the planted flaws."""
-    cluster = plan.cluster
-    mode = [f"mode {cluster.mode}"] if cluster.mode and driver_of(plan).modes() else []
-    flaws = [f"flaw {flaw}" for flaw in plan.flaws]
-    return ", ".join([release_text(cluster.system, cluster.version or ""), *mode, *flaws])
 
 
 def _plan_with(cut: NamedCut, tables: Mapping[str, Any], source: ParsedToml) -> Plan:

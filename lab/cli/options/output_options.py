@@ -26,9 +26,9 @@ MINIMAL_HISTORY: Final = FileFormat("a history that the lab wrote", rb'\{"index"
 ROWS: Final = FileFormat("an export of a run", rb'"id","sent_s","answered_s",|\{"id":"[^\n]*","sent_s":')
 SMALLEST_PLAN: Final = FileFormat("a plan that `lab shrink` wrote", rb"# Written by `lab shrink`\.\n")
 JUNIT: Final = FileFormat("a JUnit report of the lab", rb'<\?xml [^>]*>\s*<testsuites>\s*<testsuite name="brokerlab"')
-CI_SUMMARY: Final = FileFormat("a summary of `lab ci`", rb"### brokerlab: ")
+CI_SUMMARY: Final = FileFormat("a summary of `lab ci`", rb"(?:##)?# brokerlab: ")
 SUITE_TABLE: Final = FileFormat(
-    "a table of `lab suite`", rb"# Results of all scenarios|\| (?: \| scenario|question and command \|)"
+    "a table of `lab suite`", rb"# Results of (?:all scenarios|the drills)|\| (?: \| scenario|question and command \|)"
 )
 DRILL_FIGURES: Final = FileFormat("the figures of the drills", rb'\[\s*\{.*"figures":')
 BATCH_RESULTS: Final = FileFormat("the results of a batch", rb'\{"batch":')

@@ -93,8 +93,13 @@ CHECK_FIGURES: Final = (
     ("unanswered", "never answered", SURVIVAL, "unknown outcome"),
     ("send_p50_ms", "time to acknowledge, median", LATENCY, "send p50 ms"),
     ("send_p99_ms", "time to acknowledge, 99th percentile", LATENCY, "send p99 ms"),
-    ("undisturbed_p50_ms", "  before the first fault, median", LATENCY, f"{UNDISTURBED_SEND} p50 ms"),
-    ("undisturbed_p99_ms", "  before it, 99th percentile", LATENCY, f"{UNDISTURBED_SEND} p99 ms"),
+    ("undisturbed_p50_ms", "time to acknowledge before a fault, median", LATENCY, f"{UNDISTURBED_SEND} p50 ms"),
+    (
+        "undisturbed_p99_ms",
+        "time to acknowledge before a fault, 99th percentile",
+        LATENCY,
+        f"{UNDISTURBED_SEND} p99 ms",
+    ),
     ("delivery_p99_ms", "time to delivery, 99th percentile", LATENCY, "delivery p99 ms"),
 )
 """Figures from checks: key in JSON, label, code of the check, and the figure's name in the check's record."""
@@ -202,7 +207,7 @@ def _figures(first: Outcome, second: Outcome) -> Iterator[Figure]:
             phrase += " and a later fault"
         yield Figure(
             f"{name}_rto_s",
-            f"  after fault {name}, which differs" if others else f"  after the {phrase}",
+            f"down after fault {name}, which differs" if others else f"down after the {phrase}",
             (_recovery(faults[0].get(name)), _recovery(faults[1].get(name))),
             tuple(name in faults_by_id and bool(down_part([faults_by_id[name].rto])) for faults_by_id in faults),
         )

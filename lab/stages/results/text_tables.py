@@ -1,25 +1,18 @@
-"""Renders stored runs for the terminal: a list with a line for each run, or a comparison of two runs in columns."""
+"""Lists stored runs, assessments and comparisons for the terminal, with a line for each."""
 
 import json
 import math
-import sys
 from collections.abc import Sequence
-from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
-from checkers.document.terminal import to_terminal
 from checkers.text.escaping import visible_line
 from checkers.text.tables import GAP, column_widths, render_column_rows
 from checkers.text.wrapping import display_width
 from lab.stages.results.assessments import StoredAssessment
-from lab.stages.results.comparison import RunComparison
-from lab.stages.results.comparison_page import difference_blocks
-from lab.stages.results.footnotes import Footnotes
 from lab.stages.results.formatting import NOTHING, ago, count
 from lab.stages.results.index_page import INDEX
-from lab.stages.results.last_screen import render_summary
 from lab.stages.results.listing import StoredRun, downtime_footnote
 from lab.stages.results.settings import settings_text
 from lab.stages.results.stored_comparisons import StoredComparison
@@ -103,24 +96,6 @@ def _named_rows(rows: Sequence[Sequence[str]], right: Sequence[int], width: int 
     short_rows = [("" if name else row[0], *row[1:]) for row, name in zip(rows, long_names, strict=True)]
     rendered = render_column_rows(short_rows, right=right, width=width)
     return [line for name, lines in zip(long_names, rendered, strict=True) for line in (name, *lines) if line]
-
-
-def comparison_text(comparison: RunComparison, width: int | None = None) -> str:
-    """Render two runs as two columns: the settings that differ, then the results."""
-    heads = [f"{letter}  {run.name}" for letter, run in zip("AB", comparison.runs, strict=True)]
-    tables = to_terminal(difference_blocks(comparison), width or sys.maxsize)
-    lines = [*map(visible_line, (*heads, *comparison.notes)), "", *tables.splitlines()]
-    return render_summary(lines, _footnotes_of_both(comparison), [], width or 120)
-
-
-def _footnotes_of_both(comparison: RunComparison) -> Footnotes:
-    """Return the footnotes with the runs that each warning concerns. If only one run has failed, the other gets a line
-    with its verdict, too."""
-    footnotes = comparison.footnotes
-    runs = zip("AB", comparison.runs, strict=True)
-    valid = [f"{letter}: valid: {run.outcome.reason}" for letter, run in runs if run.outcome.verdict == "valid"]
-    causes = tuple(sorted((*footnotes.causes, *valid))) if footnotes.causes else ()
-    return Footnotes(causes, tuple(replace(warning, concerns_all=False) for warning in footnotes.remarks))
 
 
 def _cells(run: StoredRun, now: datetime, name_prefix: str) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from checkers.report.first_screen import first_screen
 from checkers.report.html import outage_bands
 from checkers.results.result_warnings import WarningKind
 from checkers.results.verdict import Validity
-from lab.batch.suite_table import render_outcome
+from lab.batch.suite_cells import render_outcome
 from lab.cli.screens.output_device import Screen
 from lab.cli.screens.result_faults import fault_lines
 from lab.stages.results.outcome import decode_outcome

@@ -15,7 +15,7 @@ from checkers.report.terminal import render_text
 from lab.cli.screens.result_screen import check_text, result_text
 from lab.plan.planfile import build_plan, write_plan
 from lab.stages.results.comparison import compare
-from lab.stages.results.text_tables import comparison_text
+from tests.batch_results import comparison_text
 from tests.unit.checkers.partitioned import BROKERS, KAFKA_WORDS, PartitionedStory, failover
 
 ROCKETMQ_WORDS = re.compile(r"rocketmq|SEND_OK|SYNC_FLUSH|dledger|master|slave|name ?s\w*r?v|(?<!leader )epoch", re.I)

@@ -1,24 +1,30 @@
 """Carries out `lab defects`: chooses the defects to try on a build, runs their plans, and writes the results."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from checkers.safe_files import replace_file
 from checkers.text.formatting import listed, many
-from lab.batch.junit import JUNIT
+from lab.batch.attempts import short_digest
 from lab.batch.suite import Execution
+from lab.batch.table.data import publish
+from lab.batch.table.documents import render_screen
+from lab.batch.table.junit import JUNIT, render_junit
+from lab.batch.table.result import BatchResult, CellResult
 from lab.cli.batches.defect_runs.agenda import results_on_build
-from lab.cli.batches.defect_runs.build_report import BuildReport
 from lab.cli.batches.defect_runs.builds import Build, build_named
 from lab.cli.batches.defect_runs.defects import selected_defects, systems_of
+from lab.cli.batches.defect_runs.expected_absence import defect_cells
 from lab.cli.batches.defect_runs.prepared_runs import run_on_build
-from lab.cli.batches.defect_runs.results import DefectResult
+from lab.cli.batches.defect_runs.results import DefectResult, Presence
 from lab.errors import ExitCode, PlanError, deferred_write_error
 from lab.interrupts import sigterm_as_interrupt
 from lab.show import progress_display
+from lab.stages.results.expectation import State
+from lab.stages.results.stored_comparisons import COMPARED
 from lab.systems.fetching import fetching
-from lab.systems.interface.known_losses import KnownLoss, effect_sentence
+from lab.systems.interface.known_losses import KnownLoss, effect_sentence, versions_text
 from lab.systems.interface.versions import version_numbers
 
 
@@ -84,28 +90,39 @@ def check_build(selection: Selection, jobs: int | None, out: Path, to: Path) -> 
 
     `out` is the folder for the runs, and `to` that for the JUnit XML. Raises PlanError and SetupError.
     """
-    execution = Execution(jobs, fresh=True)
-    _write_junit(_report_without_runs(selection), to)  # if this process is killed, no older results must remain
-    report = _reproduce_defects(selection, execution, out)
-    with deferred_write_error():
-        _write_junit(report, to)
-    server = selection.build.version or "the release that each plan names"
-    return report.exit_code, report.text([f"server: {server}", f"JUnit:  {to / JUNIT}"])
-
-
-def _report_without_runs(selection: Selection) -> BuildReport:
-    """Return a report in which no defect has been tried yet."""
     untried = [DefectResult(defect, tries=(), controls=()) for defect in selection.defects]
-    return BuildReport(untried, selection.ruled_out, selection.accepted)
-
-
-def _reproduce_defects(selection: Selection, execution: Execution, runs_folder: Path) -> BuildReport:
-    """Run the plan of each selected defect on the build, and show the progress of downloads and runs."""
+    _write_junit(_result(selection, untried), selection, to)  # if this process is killed, no older results must remain
     display = progress_display()
     with sigterm_as_interrupt(), fetching(display):
-        results = results_on_build(selection.defects, selection.build, runs_folder, execution, display)
-    return BuildReport(results, selection.ruled_out, selection.accepted)
+        tried = results_on_build(selection.defects, selection.build, out, Execution(jobs, fresh=True), display)
+    result = _result(selection, tried)
+    page = out / f"defects{COMPARED}{short_digest(result.title)}.html"
+    with deferred_write_error():
+        _write_junit(result, selection, to)
+    publish(result, page)
+    return result.exit_code, f"{render_screen(result, page)}\nJUnit: {to / JUNIT}"
 
 
-def _write_junit(report: BuildReport, folder: Path) -> None:
-    replace_file(folder / JUNIT, report.junit(), makes_folder=True)
+def _result(selection: Selection, results: Sequence[DefectResult]) -> BatchResult:
+    shown = sum(result.presence is Presence.SHOWN for result in results)
+    undecided = sum(result.presence is Presence.UNDECIDED for result in results)
+    undecided_text = f", and {undecided} stayed undecided" * bool(undecided)
+    ruled_out = listed(defect.id for defect in selection.ruled_out)
+    return BatchResult(
+        f"Known defects on {selection.build.version or 'the release that each plan names'}",
+        defect_cells(results, selection.accepted),
+        "defect",
+        summary=f"{shown} of {many(len(results), 'defect')} showed{undecided_text}.",
+        notes=[f"Not tried, since the release is outside their range: {ruled_out}."] if ruled_out else [],
+    )
+
+
+def _write_junit(result: BatchResult, selection: Selection, folder: Path) -> None:
+    """Write a case for each defect, also for those that were not tried."""
+    why = "not tried, since the release is outside its range"
+    skipped = [
+        CellResult(row=defect.id, state=State.NOT_TRIED, finding=f"{why}: {versions_text(defect)}")
+        for defect in selection.ruled_out
+    ]
+    junit = render_junit(replace(result, cells=[*result.cells, *skipped]), "brokerlab.defects")
+    replace_file(folder / JUNIT, junit, makes_folder=True)

@@ -8,16 +8,20 @@ from xml.etree import ElementTree
 import pytest
 from click.testing import CliRunner
 
+from checkers.results.summary import Cause
 from lab.batch import repeated_runs
-from lab.batch.ci import Result, annotation, junit, run_ci, summary
+from lab.batch.ci import annotation, pipeline_result, plan_result, run_ci
 from lab.batch.executors import LocalExecutor
-from lab.batch.repeated_runs import render_rate, replay
+from lab.batch.repeated_runs import replay
+from lab.batch.table.documents import render_markdown, render_screen
+from lab.batch.table.junit import failure_text, render_junit
 from lab.cli import pipeline_commands
 from lab.errors import ExitCode, PlanError
 from lab.plan.plan import Judge, Plan
 from lab.show import Plain, Silent
 from lab.stages.results.expectation import worst_verdict_code
 from lab.stages.results.outcome import Outcome
+from tests.batch_results import flat, markdown_table
 
 
 def ended(word):
@@ -28,7 +32,11 @@ def ended(word):
 
 def result(*words, expect="", name="kill"):
     plan = Plan(name=name, judge=Judge(expect=expect))
-    return Result(plan, "plans/kill,1.toml", [ended(word) for word in words], 2.0)
+    return plan_result(plan, [ended(word) for word in words])
+
+
+def junit(cells):
+    return render_junit(pipeline_result(cells), "brokerlab")
 
 
 @pytest.mark.parametrize(
@@ -46,38 +54,54 @@ def result(*words, expect="", name="kill"):
 def test_only_what_is_expected_and_known_is_green(words, expect, passed, tag):
     one = result(*words, expect=expect)
     suite = ElementTree.fromstring(junit([one]))[0]
-    assert one.passed is passed
+    assert one.is_settled is passed
     assert [child.tag for child in suite[0] if child.tag != "system-out"] == ([] if passed else [tag])
     assert (suite.get("failures"), suite.get("errors")) == (str(int(tag == "failure")), str(int(tag == "error")))
 
 
 def test_a_plan_that_fails_sometimes_is_told_as_a_rate():
-    found = [ended(word) for word in ["valid"] * 17 + ["invalid"] * 3]
-    assert render_rate(found) == "invalid 3 of 20, valid 17 of 20"
-    assert result("valid", "invalid").why.startswith("invalid 1 of 2, valid 1 of 2, expected valid: ")
+    assert result(*["valid"] * 17, *["invalid"] * 3).rate == "invalid 3 of 20, valid 17 of 20"
+    assert failure_text(result("valid", "invalid")).startswith("invalid 1 of 2, valid 1 of 2, expected valid: ")
 
 
-def test_summary_and_junit_have_cause_advice_and_report_of_a_failed_plan():
-    lost = Outcome(verdict="invalid", why=("5 are lost.", "No slave had them."), advice=("lab run x",), folder="run",
-                   report="run/report.html")  # fmt: skip
-    failed = Result(Plan(name="kill"), "kill.toml", [ended("valid"), lost, ended("valid")], 2.0)
-    assert summary([failed]).strip().splitlines()[-3:] == [
-        "* No slave had them.",
-        "* To do: lab run x",
-        "* [The report of this run](./reports/kill.html)",
-    ]
-    case = ElementTree.fromstring(junit([failed], Path("lab-ci")))[0][0]
-    assert "report: reports/kill.html" in case.find("failure").text
+def test_summary_and_junit_have_figures_cause_advice_and_report_of_a_failed_plan(monkeypatch, tmp_path):
+    monkeypatch.chdir(tmp_path)
+    Path("run").mkdir()
+    Path("run/report.html").write_text("the report")
+    lost = Outcome("invalid", acknowledged=1200, lost=5, rto_s=(3.2, 3.2), why=("5 are lost.", "No slave had them."),
+                   advice=("lab run x",), folder="run", report="run/report.html")  # fmt: skip
+    outcomes = iter([ended("valid"), lost, ended("valid")])
+    monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: next(outcomes))
+    run_ci([(Path("kill.toml"), Plan(name="kill"))], 3, tmp_path, Path("lab-ci"), Silent(), io.StringIO(), {})
+    summary = Path("lab-ci/summary.md").read_text()
+    assert dict(zip(*markdown_table(summary), strict=True)) == {
+        "plan": "kill",
+        "verdict": "invalid 1 of 3, valid 2 of 3",
+        "result": "failed: expected valid",
+        "messages": "1,200",
+        "lost messages": "5",
+        "longest downtime, s": "3.2",
+        "report": "reports/kill.html",
+    }
+    assert "[kill](./reports/kill.html): 5 are lost. No slave had them.\n\n* Try `lab run x`" in summary
+    case = ElementTree.parse("lab-ci/junit.xml").getroot()[0][0]
+    assert "report: lab-ci/reports/kill.html" in case.find("failure").text
     assert case.find("system-out").text == "[[ATTACHMENT|lab-ci/reports/kill.html]]"
+
+
+def test_the_screen_says_why_a_plan_with_its_expected_loss_has_failed():
+    lost = Outcome("invalid", lost=5, causes=(Cause("unknown", "lost", 5),), other_failures={"lost": ()})
+    screen = render_screen(pipeline_result([plan_result(Plan(name="kill", judge=Judge(expect="lost")), [lost])]), None)
+    assert "kill has the expected harm, but no fault explains 5 of the lost messages." in flat(screen)
 
 
 def test_text_of_users_stays_text():
     """In a table of Markdown, in a workflow command, in XML."""
     one = result("invalid", name="a|b")
-    row = summary([one]).splitlines()[4]
+    row = render_markdown(pipeline_result([one]), Path())
     assert "a\\|b" in row
     assert "&lt;b>\\|\\\\u0007" in row
-    assert annotation(one).startswith(
+    assert annotation(one, "plans/kill,1.toml").startswith(
         "::error file=plans/kill%2C1.toml,title=brokerlab%3A a|b::invalid, expected valid"
     )
     assert "\\u0007" in ElementTree.fromstring(junit([one])).find(".//failure").text
@@ -98,7 +122,7 @@ def test_no_text_of_users_becomes_a_command_of_the_pipeline_or_breaks_its_files(
     assert not any(line.strip().startswith("::") for line in lines)
     suite = ElementTree.parse(tmp_path / "junit.xml").getroot()[0]
     assert suite[0].get("file").endswith("one\\u0007.toml")
-    assert len((tmp_path / "summary.md").read_text().splitlines()) == 6
+    assert not any(line.startswith(("::", "##[")) for line in (tmp_path / "summary.md").read_text().splitlines())
 
 
 def test_a_pipeline_gets_its_files_and_its_code(monkeypatch, tmp_path):
@@ -110,7 +134,7 @@ def test_a_pipeline_gets_its_files_and_its_code(monkeypatch, tmp_path):
     env = {"GITHUB_ACTIONS": "true", "GITHUB_STEP_SUMMARY": str(page)}
     out = io.StringIO()
     code, text = run_ci([read], 2, tmp_path, to, Silent(), out, env)
-    assert (code, "\nFAILED  one:" in text) == (ExitCode.INVALID, True)
+    assert (code, "failed: expected" in flat(text)) == (ExitCode.INVALID, True)
     assert out.getvalue().startswith("::error file=")
     assert page.read_text() == (to / "summary.md").read_text()
     assert ElementTree.parse(to / "junit.xml").getroot()[0].get("failures") == "1"
@@ -151,14 +175,15 @@ def test_a_pipeline_that_is_stopped_shows_what_did_not_run(monkeypatch, tmp_path
         run_ci(plans, 1, tmp_path, tmp_path, Silent(), io.StringIO(), {"GITHUB_STEP_SUMMARY": str(page)})
     suite = ElementTree.parse(tmp_path / "junit.xml").getroot()[0]
     assert [(case.get("name"), len(case)) for case in suite] == [("one", 0), ("two", 1), ("three", 1)]
-    assert (suite.get("errors"), page.read_text().splitlines()[0]) == ("2", "### brokerlab: 1 of 3 plans as expected")
+    assert (suite.get("errors"), "1 of 3 plans are as expected" in page.read_text()) == ("2", True)
 
 
 def test_a_replay_goes_on_after_a_run_that_the_machine_refused(monkeypatch, tmp_path):
     monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: Outcome(why=("no room",)))
-    assert replay(Plan(), 2, tmp_path, Silent(), as_json=False) == (ExitCode.SETUP_FAILED, "not run 2 of 2")
+    code, text = replay(Plan(), 2, tmp_path, Silent(), as_json=False)
+    assert (code, "verdict not run" in flat(text), text.count("no room")) == (ExitCode.SETUP_FAILED, True, 1)
     value = json.loads(replay(Plan(), 1, tmp_path, Silent(), as_json=True)[1])
-    assert value == {
+    assert {key: value[key] for key in ("not_valid", "typed_remarks", "times", "rate", "runs")} == {
         "not_valid": [],
         "typed_remarks": [],
         "times": 1,
@@ -196,7 +221,7 @@ def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(t
     assert CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", ""]).exit_code == 2
     called = CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", "2.14.0"], catch_exceptions=False)
     assert started == [("2.14.0", "7s")] * 2
-    assert "the server has nats-hidden-stream" in called.output
+    assert "the server has nats-hidden-stream" in flat(called.output)
 
 
 @pytest.mark.parametrize(("simulated", "seeds"), [(True, [7, 8, 9]), (False, [7, 7, 7])])

@@ -17,16 +17,15 @@ from checkers.history.builder import load_history
 from checkers.text.passwords import masked_command
 from lab.batch import suite
 from lab.batch.comparison.combinations import combinations
-from lab.batch.comparison.data import render_csv, render_json
-from lab.batch.comparison.figures import CellResult, Comparison, Run
-from lab.batch.comparison.page import write_files
-from lab.batch.comparison.screen import render_text
 from lab.batch.suite_cells import PARALLEL_RUNS
+from lab.batch.table.data import publish, render_csv, render_json
+from lab.batch.table.documents import render_page, render_screen
 from lab.cli.main import main
 from lab.errors import ExitCode
 from lab.plan.planfile import tables_text
 from lab.stages.checking.options import RunOptions
 from lab.stages.results.outcome import Check, Fault, Outcome, read_outcome
+from tests import batch_results
 from tests.simulated import SMALL
 
 LAB = Path(sys.executable).with_name("lab")
@@ -144,8 +143,7 @@ def test_no_label_has_a_password():
 
 
 def comparison_of(*outcomes, value="a"):
-    runs = tuple(Run(seed, outcome) for seed, outcome in enumerate(outcomes))
-    return Comparison("plan", range(len(runs)), [CellResult({"key": value}, "nats", runs)])
+    return batch_results.comparison(batch_results.cell(*outcomes, value=value))
 
 
 def cell_of(*outcomes):
@@ -186,16 +184,16 @@ def test_faults_are_matched_by_title_and_only_tested_ones_count_as_harmless():
 
 def test_a_value_stays_text(tmp_path):
     comparison = comparison_of(LOSING, value="=<script>\x1b")
-    write_files(comparison, tmp_path / "a.html")
+    publish(comparison, tmp_path / "a.html")
     assert "<script>" not in (tmp_path / "a.html").read_text()
     assert (tmp_path / "a.csv").read_text().splitlines()[1].startswith("'=")
-    assert "\x1b" not in render_text(comparison, 80)
+    assert "\x1b" not in render_screen(comparison, None)
 
 
-def test_columns_that_do_not_fit_continue_below():
-    cells = [comparison_of(VALID, value=f"value-{number}").cells[0] for number in range(20)]
-    text = render_text(Comparison("plan", [0], cells), 80)
-    assert (text[: text.index("In these runs")].count("value-"), max(map(len, text.splitlines())) <= 80) == (20, True)
+def test_many_cells_get_a_row_each():
+    cells = (batch_results.cell(VALID, value=f"value-{number}") for number in range(20))
+    lines = render_screen(batch_results.comparison(*cells), None, 80).splitlines()
+    assert (sum(line.startswith("value-") for line in lines), max(map(len, lines)) <= 80) == (20, True)
 
 
 @pytest.mark.slow
@@ -231,9 +229,9 @@ def test_the_csv_has_the_figures_in_the_order_of_the_table():
 @pytest.mark.parametrize("lost", [0, 120])
 def test_lost_messages_with_a_weaker_answer_have_a_row(lost):
     outcome = replace(VALID, records=(Check(CheckCode.LOSS_PER_FAULT, counts={"lost weaker": lost}),))
-    comparison = Comparison("plan", [1], [CellResult({}, "system", (Run(1, outcome),))])
+    comparison = comparison_of(outcome)
     assert json.loads(render_json(comparison))["cells"][0]["figures"]["lost_weak"] == [lost, lost]
-    assert ("gone later" in render_text(comparison, 80)) == bool(lost)
+    assert ("gone later" in render_page(comparison, Path("page.html")).decode()) == bool(lost)
 
 
 @pytest.mark.parametrize(

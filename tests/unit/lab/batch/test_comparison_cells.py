@@ -10,7 +10,7 @@ from lab.batch.comparison.combinations import combinations
 from lab.batch.comparison.stored_results import StoredCell, stored_results
 from lab.batch.suite_cells import Cell
 from lab.cli.batches.comparison_cells import cell_drafts
-from lab.cli.batches.suite_run import _with_demand
+from lab.cli.batches.shipped_suites import with_demand
 from lab.cli.main import main
 from lab.cli.run_and_judge import plan_of
 from lab.errors import ExitCode, PlanError
@@ -195,4 +195,4 @@ def test_a_setting_that_the_varied_values_replace_is_named(fixed, varied, count)
 @pytest.mark.parametrize(("settings", "is_alone"), [((), False), (("judge.bounds.rto_s=9",), True)])
 def test_a_scenario_with_a_bound_runs_alone_like_such_a_cell(settings, is_alone):
     plan = plan_of(Path("kill-restart"), RunOptions(settings=settings))
-    assert _with_demand(Cell("S", "", "sync", expected="valid", seed=1, rate=9), plan).is_alone is is_alone
+    assert with_demand(Cell("S", "", "sync", expected="valid", seed=1, rate=9), plan).is_alone is is_alone

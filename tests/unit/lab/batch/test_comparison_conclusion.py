@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -11,32 +12,22 @@ from checkers.declarations.vendor_differences import VendorDifferences
 from checkers.explanation.warnings.run_warnings import NO_FAILOVER
 from checkers.results.fault_row import Period
 from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
-from lab.batch.comparison.conclusion import (
-    Standing,
-    cells_with_shorter_faults,
-    conclusion,
-    is_clearly_higher,
-    recommendation,
-    standing_of,
-)
-from lab.batch.comparison.data import render_json
-from lab.batch.comparison.figures import DOWNTIME, MEDIAN, P99, CellResult, Comparison, Run
+from checkers.results.summary import Cause
 from lab.batch.comparison.guarantee import Guarantee
-from lab.batch.comparison.notes import footnotes
-from lab.batch.comparison.page import write_files
-from lab.batch.comparison.screen import render_text
-from lab.batch.comparison.stored_results import Recommendation
+from lab.batch.comparison.stored_results import Recommendation, StoredCell
+from lab.batch.table.answer import cells_with_shorter_faults, conclusion, is_clearly_higher
+from lab.batch.table.data import publish, render_json
+from lab.batch.table.documents import render_page, render_screen
+from lab.batch.table.figures import DOWNTIME, MEDIAN, P99
+from lab.batch.table.result import Standing
 from lab.cli.main import main
 from lab.stages.results.outcome import Fault, Outcome
 from lab.stages.results.stored_comparisons import comparison_page
+from tests.batch_results import cell, comparison, flat, page_text, screen_table
 
 VALID = Outcome(verdict="valid", lost=0, faults=(Fault(title="kill"),))
 BUSY = ResultWarning(WarningKind.MACHINE, "busy-machine", (Figure.DOWNTIME,))
 WEAKER = VendorDifferences(release="Vendor 1", weaker_promises=("does not sync",), defects=(), command=None)
-
-
-def cell(*outcomes, value="a"):
-    return CellResult({"key": value}, "nats", tuple(Run(seed, outcome) for seed, outcome in enumerate(outcomes)))
 
 
 @pytest.mark.parametrize(
@@ -53,8 +44,8 @@ def cell(*outcomes, value="a"):
     ],
 )
 def test_a_cell_is_safe_only_if_every_seed_shows_it(second_run, standing):
-    result = cell(VALID) if second_run is None else cell(VALID, replace(VALID, **second_run))
-    assert standing_of(Comparison("plan", [0, 1], [result]), result) is standing
+    result = cell(VALID, missing_runs=1) if second_run is None else cell(VALID, replace(VALID, **second_run))
+    assert result.standing is standing
 
 
 @pytest.mark.parametrize(
@@ -71,11 +62,12 @@ def test_a_cell_is_safe_only_if_every_seed_shows_it(second_run, standing):
     ],
 )
 def test_only_a_cell_that_passed_every_seed_is_recommended(second_run, name, is_recommended):
-    result = cell(VALID) if second_run is None else cell(VALID, replace(VALID, **second_run))
+    result = cell(VALID, missing_runs=1) if second_run is None else cell(VALID, replace(VALID, **second_run))
     cells = [cell(VALID, VALID, value="b"), replace(result, name=name)]
-    comparison = Comparison("plan", [0, 1], cells, recommendation=Recommendation("two pairs", "Run two pairs."))
-    assert recommendation(comparison) == ("Recommended: Run two pairs." if is_recommended else "")
-    assert json.loads(render_json(comparison))["recommendation"] == ("Run two pairs." if is_recommended else None)
+    result = comparison(*cells, recommendation=Recommendation("two pairs", "Run two pairs."))
+    screen = render_screen(result, None)
+    assert ("Run two pairs." in screen, "(recommended)" in screen) == (is_recommended, is_recommended)
+    assert json.loads(render_json(result))["recommendation"] == ("Run two pairs." if is_recommended else None)
 
 
 @pytest.mark.parametrize(
@@ -100,27 +92,71 @@ def test_a_cell_is_not_faster_because_its_faults_were_shorter(fault_s, is_ranked
         return [replace(VALID, rto_s=(down_s, down_s), faults=(fault,), remarks=(ResultWarning(kind, "remark"),))] * 2
 
     healed = cell(*runs(3, fault_s, WarningKind.FAULT_LENGTH), value="healed")
-    comparison = Comparison("plan", [0, 1], [healed, cell(*runs(7, 8, WarningKind.PROLONGED), value="elected")])
-    assert cells_with_shorter_faults(comparison) == ([] if is_ranked else [healed])
-    assert ("than healed" in conclusion(comparison)) is is_ranked
+    cells = [healed, cell(*runs(7, 8, WarningKind.PROLONGED), value="elected")]
+    assert cells_with_shorter_faults(cells) == ([] if is_ranked else [healed])
+    assert (
+        "3.0 s with key=healed, and for up to 7.0 s with key=elected." in conclusion(comparison(*cells))
+    ) is is_ranked
 
 
-def test_screen_page_and_json_have_each_remark_and_each_cause_once(tmp_path):
-    losing = [replace(VALID, verdict="invalid", lost=1, why=(f"cause-{n}",), remarks=(BUSY,)) for n in range(8)]
-    comparison = Comparison("plan", range(8), [cell(*losing), cell(VALID, value="b")])
-    write_files(comparison, tmp_path / "a.html")
-    data = json.loads((tmp_path / "a.json").read_text())
-    for text in (
-        render_text(comparison, 80),
-        (tmp_path / "a.html").read_text(),
-        str(data["remarks"] + data["not_valid"]),
-    ):
-        assert {text.count(words) for words in (f"key=a: {BUSY.text}", *(run.reason for run in losing))} == {1}
+def test_a_shorter_downtime_of_one_seed_may_be_chance():
+    cells = (cell(replace(VALID, rto_s=(s, s)), value=str(s)) for s in (1, 9))
+    assert "9.0 s with key=9, which may be chance." in conclusion(comparison(*cells))
+
+
+def losing(count, name="taken-over", **settings):
+    causes = (Cause(name, "lost", count, settings=settings),)
+    return replace(VALID, verdict="invalid", lost=count, why=(f"{count} went by {name}.",), causes=causes)
+
+
+def test_the_screen_has_each_cause_once_and_the_page_has_each_run():
+    runs = [losing(1), losing(3), losing(2, "power-lost"), replace(losing(2), other_failures={"lost": ("order",)})]
+    result = comparison(cell(*runs), cell(losing(4), value="b"))
+    assert [line[10:] for line in render_screen(result, Path("p")).splitlines() if line.startswith("Cause:")] == [
+        "key=b (and 1 more like it): 4 went by taken-over.",
+        "key=a: 2 went by power-lost.",
+        "key=a: 2 went by taken-over.",
+    ]
+    assert all(run.reason in page_text(render_page(result, Path("p")).decode()) for run in runs)
+
+
+@pytest.mark.parametrize(
+    ("other", "settings", "words"),
+    [
+        (VALID, {"broker.copies": "2", "sync": "on"}, "That lost nothing in these runs."),
+        (VALID, {"copies": "2"}, "key=b lost nothing in these runs, which did not test sync=on."),
+        (VALID, {"copies": "1"}, "These runs did not test that."),
+        (replace(VALID, verdict="unknown"), {"copies": "2", "sync": "on"}, "These runs did not test that."),
+        (replace(VALID, faults=()), {"copies": "2", "sync": "on"}, "These runs did not test that."),
+    ],
+)
+def test_advice_is_called_tested_only_if_a_cell_has_survived_with_it(other, settings, words):
+    result = comparison(cell(losing(5, copies="2", sync="on")), cell(other, value="b", settings=settings))
+    assert conclusion(result).endswith(f"Change: use copies=2 and sync=on. {words}")
+
+
+def test_the_advice_for_one_system_is_not_mixed_with_that_for_another():
+    result = comparison(cell(losing(5, copies="2")), cell(losing(5, acks="all"), value="b", cluster="other"))
+    assert "for toy, use copies=2. These runs did not test that. For other, use acks=all." in conclusion(result)
+
+
+def test_a_setting_that_differs_is_in_the_table_and_only_an_equal_one_is_called_equal():
+    first = cell(VALID, settings={"same": "1", "retries": "0", "only": "x"})
+    result = comparison(first, cell(VALID, value="b", settings={"same": "1", "retries": "2"}))
+    assert screen_table(render_screen(result, None))[:2] == [["key", "a", "b"], ["retries", "0", "2"]]
+    assert "only x –" in page_text(render_page(result, Path("p")).decode())
+    assert json.loads(render_json(result))["fixed_settings"] == ["same=1"]
+
+
+def test_a_loss_on_the_vendors_servers_is_in_the_answer():
+    result = comparison(cell(VALID, stored=StoredCell("invalid", (1, 2))), stored_servers="Vendor 1")
+    assert "On Vendor 1, key=a lost messages, too." in conclusion(result)
+    assert "nothing against a loss" not in conclusion(result)
 
 
 def test_a_comparison_is_listed_and_opened_until_a_newer_run_begins(tmp_path):
     page = tmp_path / "plan-compared-0.html"
-    write_files(Comparison("plan", [0], [cell(VALID)]), page)
+    publish(comparison(cell(VALID)), page)
     assert {comparison_page(name, tmp_path) for name in (None, page.stem, str(page))} == {page}
     newer_run = tmp_path / "plan" / "29990101T000000Z"
     newer_run.mkdir(parents=True)
@@ -150,12 +186,10 @@ def test_a_varied_setting_that_the_servers_ignore_is_a_deciding_remark(option):
     command = f"run {option} --set sendMessageThreadPoolNums=4 --seeds 1 --simulated --dry-run --json"
     warnings = json.loads(CliRunner().invoke(main, command.split()).stdout)["remarks"]
     assert any("servers ignore" in warning for warning in warnings) is ("rate" not in option)
-    ignoring = Comparison("plan", [0], [replace(cell(VALID), ignored_keys=["key"])])
-    assert "ignore key" in render_text(ignoring, 80).partition("verdict")[2]
 
 
 def test_an_interruption_is_said_below_the_table():
-    assert "Interrupted" in render_text(Comparison("plan", [0, 1], [cell(VALID)]), 80).partition("verdict")[2]
+    assert "Interrupted" in render_screen(comparison(cell(VALID, missing_runs=1)), Path("p")).partition("verdict")[2]
 
 
 @pytest.mark.parametrize(("slowest_ms", "is_named"), [(800.0, True), (10.5, False)])
@@ -164,8 +198,8 @@ def test_a_slow_tail_is_a_cost_although_the_medians_are_equal(slowest_ms, is_nam
     for result, p99_ms in ((quick, 10.0), (slow, slowest_ms)):
         for run in result.runs:
             run.figures.update({MEDIAN: (5.0, 5.0), P99: (p99_ms, p99_ms)})
-    assert ("than key=a" in conclusion(Comparison("plan", [0, 1], [quick, slow]))) is is_named
-    unranked = conclusion(Comparison("plan", [0, 1], [quick, slow], has_equal_faults=False))
+    assert ("than key=a" in conclusion(comparison(quick, slow))) is is_named
+    unranked = conclusion(comparison(quick, slow, has_equal_faults=False))
     assert "than key=a" not in unranked
 
 
@@ -174,18 +208,18 @@ def test_a_slow_tail_is_a_cost_although_the_medians_are_equal(slowest_ms, is_nam
 )
 def test_the_sentence_warns_of_the_vendor_only_where_it_calls_a_cell_safe(changes, is_named):
     outcome = replace(VALID, vendor_differences=WEAKER, **changes)
-    assert (WEAKER.release in conclusion(Comparison("plan", [0], [cell(outcome)]))) is is_named
+    assert (WEAKER.release in conclusion(comparison(cell(outcome)))) is is_named
 
 
 def test_a_known_defect_does_not_hide_a_weaker_promise():
     both = VendorDifferences(release="Vendor 1", weaker_promises=("does not sync",), defects=("a",), command=None)
-    assert "does not sync" in conclusion(Comparison("plan", [0], [cell(replace(VALID, vendor_differences=both))]))
+    assert "does not sync" in conclusion(comparison(cell(replace(VALID, vendor_differences=both))))
 
 
 def test_a_warning_of_the_stronger_cell_also_names_the_weaker_one():
     weak = replace(cell(VALID), guarantee=Guarantee(Claims(copies=1), ()))
     strong = cell(replace(VALID, vendor_differences=WEAKER), value="b")
-    text = conclusion(Comparison("plan", [0], [weak, replace(strong, guarantee=Guarantee(Claims(copies=2), ()))]))
+    text = conclusion(comparison(weak, replace(strong, guarantee=Guarantee(Claims(copies=2), ()))))
     assert weak.label in text.partition(WEAKER.release)[2]
 
 
@@ -196,40 +230,15 @@ def test_an_asynchronous_master_is_not_commended_for_its_luck(tmp_path):
     assert [one["standing"] for one in json.loads(result.stdout)["cells"]] == [Standing.ALLOWS_LOSS, Standing.KEPT]
 
 
-@pytest.mark.parametrize("cell_count", [1, 2, 5])
-def test_the_last_screen_has_the_table_and_the_conclusion(cell_count):
-    warnings = tuple(ResultWarning(kind, f"{kind} " * 9, (Figure.DOWNTIME,)) for kind in WarningKind)
-    faults = tuple(Fault(title=f"fault-{n}", rpo={"rpo_count": [1, 1], "proven": True}) for n in range(9))
-    losing = replace(VALID, verdict="invalid", lost=9, rto_s=(20, 21), faults=faults, remarks=warnings, redelivered=1)
-    cells = [cell(losing, VALID, value=f"LONG_SETTING_{number}") for number in range(cell_count)]
-    comparison = Comparison("plan", [0, 1], cells)
-    text = render_text(comparison, 80, "page")
-    lines = text.splitlines()[-23:]
-    assert all(f"  {fault.title}" in text for fault in faults)
-    assert max(map(len, lines)) <= 80
-    assert all(any(line.startswith(head) for line in lines) for head in ("plan on", "key ", "verdict "))
-    assert " ".join(lines).endswith(f"{conclusion(comparison)} page")
-
-
-def test_cells_get_numbers_if_their_values_would_push_the_table_off_the_screen():
-    warned = replace(VALID, vendor_differences=WEAKER)
-    outcomes = [warned, replace(VALID, verdict="invalid", lost=1), warned, warned, warned]
-    keys = ("topic.min.insync.replicas", "topic.unclean.leader.election.enable", "topic.flush.messages", "acks")
-    cells = [replace(cell(each), values=dict.fromkeys(keys, str(n) * 5)) for n, each in enumerate(outcomes)]
-    lines = render_text(Comparison("plan", [0], cells), 80, "page").splitlines()[-23:]
-    assert all(any(line.startswith(head) for line in lines) for head in ("plan on", "cell ", keys[0], "verdict "))
-    assert "cell 2 lost messages" in " ".join(lines)
-
-
 @pytest.mark.parametrize("affected", ["topic", "groups", "some-sends"])
 def test_a_downtime_says_if_only_a_part_was_down(affected):
     down = {"affected": affected, "span": [1, 26], "silence": [1, 2], "groups": ["broker-a"], "group_count": 2}
     outcome = replace(VALID, rto_s=(25, 25), faults=(Fault(title="kill", rto={"rto": [25, 25], "down": down}),))
-    warnings = footnotes(Comparison("plan", [0], [cell(outcome)])).remarks
-    assert any(Figure.DOWNTIME in one.remark.figures for one in warnings) is (affected != "topic")
-    assert ("only broker-a" in render_text(Comparison("plan", [0], [cell(outcome)]), 200)) is (affected == "groups")
+    result = comparison(cell(outcome))
+    assert ("25.0 (partial)" in render_screen(result, None)) is (affected != "topic")
+    assert ("only broker-a" in render_page(result, Path("p")).decode()) is (affected == "groups")
 
 
-def test_the_output_of_a_node_that_did_not_start_is_quoted_on_one_line():
+def test_the_output_of_a_node_that_did_not_start_is_quoted():
     refused = cell(Outcome(why=("Traceback:\n  no lock",)))
-    assert "Traceback: no lock" in render_text(Comparison("plan", [0], [refused]), 80)
+    assert "Traceback: no lock" in flat(render_screen(comparison(refused), None))

@@ -9,7 +9,7 @@ from checkers.declarations.check_names import CheckCode
 from checkers.facts.service.downtime import Affected
 from lab.batch.drills.catalogue import CHINESE, ENGLISH, PREFIX, catalogue, drills_named
 from lab.batch.drills.figures import FILE, PUBLISHED, Column, Figures, figures_of, read_columns, store_column
-from lab.batch.drills.rendering import render_figures, render_sections, render_table
+from lab.batch.drills.rendering import render_figures, render_sections
 from lab.cli.main import main
 from lab.cli.run_and_judge import carry_out, plan_of
 from lab.errors import PlanError
@@ -130,18 +130,14 @@ def test_the_other_drills_cannot_be_simulated(name):
 
 
 @pytest.mark.slow
-def test_the_suite_adds_its_figures_to_the_table_of_its_folder(tmp_path):
+def test_the_suite_adds_its_figures_to_those_in_its_folder(tmp_path):
     store_column(tmp_path / FILE, Column(version="5.5.1", figures={"scaling": Figures(verdict="unknown")}))
     arguments = ["suite", "--drills", "--simulated", "--only", "namesrv-down,monitoring", "--out", str(tmp_path)]
     result = CliRunner().invoke(main, arguments)
     assert result.exit_code == 0, result.output
     ours, apaches = read_columns(tmp_path / FILE)
     assert (list(ours.figures), list(apaches.figures)) == (["namesrv-down"], ["scaling"])
-    table, footnotes = (tmp_path / "drills.md").read_text().split("\n\nOn the column built-in broker, simulated:\n\n")
-    table, our_origin, apaches_origin = table.split("\n\n")
-    assert table == render_table([ours, apaches])
-    assert ("Machine:" in our_origin, "Machine:" in apaches_origin) == (True, False)
-    assert "* Simulated in virtual time" in footnotes
+    assert "Simulated in virtual time" in (tmp_path / "drills.md").read_text()
     assert "a new client could send" in (tmp_path / "drills.html").read_text()
 
 

@@ -6,8 +6,9 @@ from dataclasses import replace
 import pytest
 
 from checkers.declarations.check_names import CheckCode
-from lab.batch.ci import Result, junit
+from lab.batch.ci import pipeline_result, plan_result
 from lab.batch.suite_cells import Cell, CellRun, state
+from lab.batch.table.junit import render_junit
 from lab.plan.plan import Judge, Plan
 from lab.plan.shipped_plans import SHIPPED
 from lab.plan.small_tables import expected_verdict
@@ -53,10 +54,9 @@ BOTH = replace(
     ],
 )
 def test_a_pipeline_and_a_suite_agree(expect, outcomes, passes):
-    result = Result(Plan(judge=Judge(expect=expect)), "plan.toml", outcomes, 1.0)
-    assert result.passed is passes
-    assert bool(result.why) is not passes
-    assert result.shown.verdict == expected_verdict(expect) or not passes
+    result = plan_result(Plan(judge=Judge(expect=expect)), outcomes)
+    assert result.is_settled is passes
+    assert result.worst.outcome.verdict == expected_verdict(expect) or not passes
     runs = [CellRun(scenario="S", configuration="c", seed=1, rate=1, outcome=outcome) for outcome in outcomes]
     assert (state(Cell("S", "", "c", expect, 1, 1), runs) is State.EXPECTED) is passes
 
@@ -64,9 +64,9 @@ def test_a_pipeline_and_a_suite_agree(expect, outcomes, passes):
 @pytest.mark.parametrize(("other", "is_wrong"), [(VALID, False), (SLOW, False), (LOSS, True), (BOTH, True)])
 def test_an_undecided_demand_beside_the_harm_is_inconclusive_unless_another_run_fails(other, is_wrong):
     outcomes = [replace(SLOW, other_failures={"rto-exceeded": ("loss-per-fault",)}), other]
-    result = Result(Plan(judge=Judge(expect="rto-exceeded")), "plan.toml", outcomes, 1.0)
-    assert (b"<failure" if is_wrong else b"<error") in junit([result])
-    assert result.shown is (other if is_wrong else outcomes[0])
+    result = plan_result(Plan(judge=Judge(expect="rto-exceeded")), outcomes)
+    assert (b"<failure" if is_wrong else b"<error") in render_junit(pipeline_result([result]), "")
+    assert result.worst.outcome is (other if is_wrong else outcomes[0])
     runs = [CellRun(scenario="S", configuration="c", seed=1, rate=1, outcome=outcome) for outcome in outcomes]
     cell = Cell("S", "", "c", "rto-exceeded", 1, 1)
     assert state(cell, runs) is (State.OTHERWISE if is_wrong else State.OPEN)

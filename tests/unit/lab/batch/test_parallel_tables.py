@@ -15,7 +15,6 @@ from lab.batch.admission import simulations_at_once
 from lab.batch.machine_load import CpuBudget, MachineLoad
 from lab.batch.suite import Execution, TableRuns
 from lab.batch.suite_cells import Cell, CellRun
-from lab.batch.suite_table import build_table
 from lab.cli.batches import comparison_run
 from lab.cli.main import main
 from lab.errors import SetupError
@@ -47,9 +46,9 @@ def test_simulations_take_all_cores_within_the_limits_of_a_container(quota, free
 def test_fewer_runs_go_on_at_once_where_company_could_change_the_verdict(arguments, jobs, tmp_path, monkeypatch):
     executions = []
 
-    def with_runs(comparison, cells, execution, file):
+    def with_runs(result, cells, execution, file):
         executions.append(execution)
-        return comparison
+        return result
 
     monkeypatch.setattr(admission, "machine_load", lambda: MachineLoad({"machine": CpuBudget(16, 0)}, 8 << 30))
     monkeypatch.setattr(comparison_run, "_with_runs", with_runs)
@@ -82,10 +81,11 @@ def test_the_cells_of_a_comparison_take_turns_in_parallel_too(tmp_path, monkeypa
 
 
 @pytest.mark.parametrize("seeds", [(1, 2), (2, 1)])
-def test_a_table_shows_the_same_run_whichever_has_ended_first(seeds):
+def test_a_table_shows_the_same_run_whichever_has_ended_first(seeds, tmp_path, monkeypatch):
     runs = [CellRun(scenario="", configuration="", seed=n, rate=1, outcome=Outcome(verdict="valid")) for n in seeds]
-    table = build_table([Cell("", "", "", None, seed=1, rate=1)], lambda _: runs, lambda _, run: [str(run.seed)])
-    assert table.cells[0].command == "1"
+    monkeypatch.setattr(TableRuns, "of", lambda *_: runs)
+    with TableRuns(tmp_path / suite.FILE, [], tmp_path, Execution(), Silent()) as table:
+        assert table.result(Cell("", "", "", None, seed=1, rate=1)).worst.seed == 1
 
 
 class InterruptedAgenda:

@@ -15,9 +15,15 @@ from lab.batch.partitions.measured_cut import Cut
 from lab.plan.plan import Plan
 from lab.stages.results.outcome import Fault, Outcome
 from nemesis.parsing.shape_parsing import SHAPES
+from tests.batch_results import screen_table
 from tests.partition_cuts import EFFECTS
 from tests.partition_matrix import read_matrix
 from tests.partition_matrix_run import MATRIX, main
+
+
+@pytest.fixture(autouse=True)
+def wide_screen(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("lab.batch.table.documents.screen_width", lambda: 300)
 
 
 def run_replication(tmp_path: Path, cell: str) -> Result:
@@ -33,14 +39,14 @@ def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path)
     result = run_replication(tmp_path, '"valid"')
     out = tmp_path / "runs"
     assert result.exit_code == 0, result.output
-    assert re.search(r"^cut \(simulated\) +ASYNC_MASTER\nreplication +✓ serves", result.stdout, re.MULTILINE)
-    assert "1 of 1 cells are as expected" in result.stdout
-    assert f"page: {out / 'matrix.html'}\n" in result.stdout
+    assert re.search(r"^replication ASYNC_MASTER +valid +as expected", result.stdout, re.MULTILINE)
+    assert "1 of 1 cuts are as expected" in result.stdout
+    assert f"page: {out / 'matrix.html'}" in result.stdout
     page = (out / "matrix.html").read_text()
-    assert "linearizable: sends yes; reads yes" in page
+    assert "linearizable: yes, both sends and reads" in page
     assert "<title>cut: master and slave</title>" in page
     assert (page.count('class="cut"'), page.count('class="one-way"')) == (1, 0)
-    (link,) = re.findall(r'<a [^>]*href="([^"]+)"><span [^>]*>kept serving', page)
+    (link,) = re.findall(r'<a [^>]*href="([^"]+)">kept serving', page)
     report = out / unquote(link)
     assert report.is_file()
     assert "partition:replication" in report.with_name("plan.toml").read_text()
@@ -53,7 +59,7 @@ def test_a_valid_run_without_the_effect_of_its_cell_fails_the_matrix(
     monkeypatch.setattr("lab.batch.partitions.matrix.MORE_RUNS", 0)
     result = run_replication(tmp_path, '{ effects = ["a replica lags", "failover"] }')
     assert result.exit_code == 1, result.output
-    assert re.search(r"^replication +\? serves$", result.stdout, re.MULTILINE)
+    assert re.search(r"^replication ASYNC_MASTER +unknown +inconclusive", result.stdout, re.MULTILINE)
     assert "a replica lags; missing: failover" in (tmp_path / "runs" / "matrix.html").read_text()
 
 
@@ -83,16 +89,12 @@ def test_an_unexpected_loss_and_a_missing_loss_fail_the_matrix(tmp_path: Path, m
     monkeypatch.setattr(LocalExecutor, "submit", submit)
     result = CliRunner().invoke(main, ["--out", str(tmp_path)])
     assert result.exit_code == 1, result.output
-    assert re.search(r"^ring +✓ serves +✗ lost 3 +✓ serves$", result.stdout, re.MULTILINE)
-    assert re.search(r"^replication\+promote +✓ lost 3 +✓ serves +–$", result.stdout, re.MULTILINE)
-    assert (
-        "35 of 37 cells are as expected\n"
-        "  inconclusive: lab replay isolate-master-promote-async_master\n"
-        "  not as expected: lab replay ring-sync_master\n"
-    ) in result.stdout
-    assert "no verdict" not in " ".join(result.stdout.split())
-    last_screen = result.stdout.splitlines()[-23:]
-    assert any(line.startswith("cut ") for line in last_screen)
+    rows = {row: cells for row, *cells in screen_table(result.stdout)}
+    lost = "invalid: lost 3 messages; kept serving"
+    assert rows["ring"] == ["kept serving", f"{lost} (failed: expected valid)", "kept serving"]
+    assert rows["replication+promote"] == [lost, "kept serving", "–"]
+    assert "35 of 37 cells are as expected" in result.stdout
+    assert re.findall("lab replay (.*)", result.stdout) == ["isolate-master-promote-async_master", "ring-sync_master"]
 
 
 def test_an_unknown_shape_is_refused_before_any_run(tmp_path: Path) -> None:

@@ -4,7 +4,7 @@ import json
 import re
 from concurrent.futures import Future
 from dataclasses import replace
-from itertools import pairwise
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -14,27 +14,29 @@ from checkers.declarations.remedy import Remedy
 from checkers.results.call_results import CallResult
 from checkers.results.fault_course import AfterElection, CourseKind, Delay, DelayKind, FaultCourse
 from checkers.results.fault_row import Period
-from checkers.results.linearizability_result import Linearizability
+from checkers.results.linearizability_result import Linearizability, LogAnomaly
 from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.batch.executors import LocalExecutor
-from lab.batch.partitions.answer import answer
+from lab.batch.origin import Origin, OriginMeter
 from lab.batch.partitions.cases import Case, Cluster
 from lab.batch.partitions.matrix import remaining_s, run_matrix
 from lab.batch.partitions.measured_cut import CUT
-from lab.batch.partitions.page import write_files
-from lab.batch.partitions.screen import render_matrix
 from lab.batch.suite import Execution, TableRuns
+from lab.batch.table.answer import answer, conclusion
+from lab.batch.table.data import publish
+from lab.batch.table.documents import render_page, render_screen
+from lab.batch.table.layout import what_happened
 from lab.cli.batches import partitions_run
 from lab.cli.main import main
 from lab.errors import ExitCode
 from lab.plan.plan import Plan
 from lab.plan.schedules.cuts import NamedCut, three_broker_cuts
 from lab.show import Silent
-from lab.stages.results.last_screen import COLUMNS, ROWS
 from lab.stages.results.outcome import SURVIVAL, Check, Fault, Outcome
 from lab.stages.results.stored_comparisons import stored_comparisons
 from lab.systems.driver import Driver
+from tests.batch_results import flat, page_text, screen_table
 from tests.unit.lab.advice.audit.clusters import consumer, edited
 
 COMPLETE = ["isolate-leader", "split-clients", "isolate-follower"]
@@ -258,83 +260,90 @@ def matrix_of(tmp_path, monkeypatch):
         cases = [Case(NamedCut(name, "ring"), column, Plan(name=name)) for name, column in keys] or cases
         file = tmp_path / "runs.jsonl"
         clusters = {case.column: cluster for case in cases if cluster}
-        return run_matrix(
-            cases, file, Execution(), Silent(), command=lambda _: ["lab"], clusters=clusters, seed_count=seed_count
-        )
+        return run_matrix(cases, file, Execution(), Silent(), title="toy", clusters=clusters, seed_count=seed_count)
 
     return matrix_of
 
 
+def screen_of(matrix):
+    return render_screen(matrix, Path("p"), 200)
+
+
+def text_of(matrix):
+    (cell,) = matrix.cells
+    return what_happened(cell)
+
+
 def test_screen_page_and_json_have_the_answer(matrix_of, tmp_path):
-    matrix = matrix_of(OUTCOMES, cluster=Cluster(untried=["ring"], settings=["copies=1 (default)"]))
-    sentences = [
-        "Tried 4 of 5 cuts; --cuts roles has the others.",
-        "Cuts that lose messages: losing.",
-        "Cuts that stop the service: stopping.",
-        "Cuts that have no verdict: undecided (why).",
+    matrix = matrix_of(OUTCOMES, cluster=Cluster(untried=["ring"]))
+    assert answer(matrix) == [
+        ("Messages", "losing lost 7 messages; undecided remained undecided; the others lost nothing."),
+        ("Service", "stopping stopped the sends."),
+        ("Reads", "linearizable in 3 of 4 cuts."),
+        ("Change", "these runs name no setting that prevents the loss."),
     ]
-    page = tmp_path / "p-compared-1.html"
-    lines = render_matrix(matrix, page).splitlines()
-    assert lines[-4:] == sentences
-    assert any(re.fullmatch(r"stopping +valid +0 +12 s \[1] +untested +sends stopped !", line) for line in lines)
-    assert {"untested: no message waited for a consumer", "[1] began 18 s into the cut"} <= {
-        entry for line in lines for entry in line.split("; ")
-    }
-    write_files(matrix, page, "title", "lab run")
-    html = page.read_text()
-    assert html.index(sentences[1]) < html.index("<table") < html.index("copies=1 (default)")
-    assert "<b>serving" not in html
-    assert stored_comparisons(tmp_path)[0].conclusion == " ".join(sentences)
-
-
-def test_the_markdown_has_the_title_the_answer_and_the_figures(matrix_of, tmp_path):
-    write_files(matrix_of(OUTCOMES), tmp_path / "p.html", "Partitions of toy", "lab run")
-    lines = (tmp_path / "p.md").read_text().splitlines()
-    assert lines[:5] == [
-        "# Partitions of toy",
-        "",
-        "**Tried 4 of 4 cuts.**",
-        "",
-        "**Cuts that lose messages: losing.**",
+    assert screen_table(screen_of(matrix)) == [
+        ["cut", "verdict", "lost messages", "sends down", "deliveries down", "linearizable reads"],
+        ["losing", "invalid", "7", "no", "no", "yes"],
+        ["stopping", "valid", "0", "12 s, from 18 s into the cut", "not tested", "yes"],
+        ["<b>serving", "valid", "0", "no", "no", "yes"],
+        ["undecided", "unknown", "unknown", "not measured", "no", "–"],
     ]
-    assert [above for above, line in pairwise(lines) if line.startswith("|---")] == [
-        "| cut | verdict | lost | sends down | deliveries down | what happened |",
-        "| cut | what is separated | result |",
-    ]
-    assert "| stopping | valid | 0 | 12 s, began 18 s into the cut | untested | sends stopped |" in lines
+    assert "These are 4 of 5 cuts; --cuts roles has the others." in screen_of(matrix)
+    publish(matrix, page := tmp_path / "p-compared-1.html")
+    assert "<b>serving" not in page.read_text()
+    assert stored_comparisons(tmp_path)[0].conclusion == conclusion(matrix)
 
 
 BROKEN = replace(outcome(CourseKind.KEPT_SERVING, "invalid"), records=(Check("C15", False),))
 
 
 @pytest.mark.parametrize(
-    ("run", "text", "tone"),
+    ("run", "text"),
     [
-        (SERVING, "kept serving", "valid"),
-        (
-            outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1),
-            "failed over after 3.1 s; down after the healing",
-            "valid",
-        ),
-        (outcome(CourseKind.PAUSED, sends=(0, 8)), "paused", "valid"),
-        (outcome(CourseKind.PAUSED, sends=(0, 29, "groups")), "some sends stopped", "stopped"),
-        (outcome(CourseKind.KEPT_ELECTING, sends=(2, 23.4)), "kept holding elections; sends stopped", "stopped"),
-        (outcome(CourseKind.KEPT_SERVING, deliveries=(1, 29)), "deliveries stopped", "stopped"),
-        (replace(SERVING, consumer_standstill_s=(28.0, 29.0)), "deliveries stopped", "stopped"),
-        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "paused; down after the healing", "valid"),
-        (ALONE, "900 messages on one node only; kept serving", "unpromised"),
-        (BROKEN, "fails progress-with-quorum; kept serving", "invalid"),
-        (replace(SERVING, verdict="unknown", undecided_checks=("x",)), "could not decide x; kept serving", "unknown"),
-        (outcome(CourseKind.NOT_MEASURED), "not measured", "unknown"),
+        (SERVING, "kept serving"),
+        (outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1), "down for 1.5 s after the healing"),
+        (outcome(CourseKind.PAUSED, sends=(0, 8)), "down for 8.0 s"),
+        (outcome(CourseKind.PAUSED, sends=(0, 29, "groups")), "down during the cut (29 s), in part"),
+        (outcome(CourseKind.KEPT_ELECTING, sends=(2, 23.4)), "down for 21 s, from 2 s into the cut"),
+        (outcome(CourseKind.KEPT_SERVING, deliveries=(0, 29)), "deliveries down during the cut (29 s)"),
+        (replace(SERVING, consumer_standstill_s=(28.0, 29.0)), "deliveries down during the cut (28 s)"),
+        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "down for 4.0 s after the healing"),
+        (ALONE, "900 messages on one node only; kept serving"),
+        (outcome(CourseKind.NOT_MEASURED), "sends not measured"),
     ],
 )
-def test_words_and_colour_follow_from_the_verdict_and_the_figures(run, text, tone, matrix_of):
+def test_the_words_of_a_cell_follow_from_its_figures(run, text, matrix_of):
     matrix = matrix_of({"cut": run})
-    (cell,) = matrix.figures.values()
-    assert (cell.text, cell.tone) == (text, tone)
-    assert ("No cut stops the service." in answer(matrix)) == (
-        cell.verdict != "unknown" and bool(cell.sends) and not cell.outages
-    )
+    assert text_of(matrix) == text
+    assert ("the service went on" in conclusion(matrix)) == text.endswith("kept serving")
+
+
+def test_an_outage_below_a_second_is_in_the_table_and_stops_nothing(matrix_of):
+    matrix = matrix_of({"cut": outcome(CourseKind.KEPT_SERVING, sends=(0, 0.6))})
+    assert (screen_table(screen_of(matrix))[1][3], text_of(matrix)) == ("0.6 s", "kept serving")
+
+
+@pytest.mark.parametrize(
+    ("reads", "is_allowed", "word", "tone", "sentence"),
+    [
+        ("yes", False, "yes", "valid", "linearizable in cut."),
+        ("no", True, "no (allowed)", "unpromised", "not linearizable in cut, which breaks no guarantee."),
+        ("no", False, "no", "invalid", "not linearizable in cut."),
+        ("not tested", False, "not tested", "unknown", "it is unknown whether they were linearizable."),
+    ],
+)
+def test_a_matrix_says_whether_reads_were_linearizable(reads, is_allowed, word, tone, sentence, matrix_of):
+    anomalies = (LogAnomaly("reads", "stale", 3, is_allowed),) * (reads == "no")
+    matrix = matrix_of({"cut": replace(SERVING, linearizable=Linearizability("yes", reads, anomalies))})
+    assert (screen_table(screen_of(matrix))[1][-1], dict(answer(matrix))["Reads"]) == (word, sentence)
+    assert f'"linearizable reads"><span class="toned tone-{tone}">{word}<' in render_page(matrix, Path("p")).decode()
+
+
+def test_a_run_on_a_stalled_machine_is_not_called_quiet(matrix_of, monkeypatch):
+    monkeypatch.setattr(OriginMeter, "origin", lambda _: Origin(is_quiet=True))
+    stalled = replace(SERVING, remarks=(ResultWarning(WarningKind.MACHINE, "The machine stalled."),))
+    assert [run.origin.is_quiet for run in matrix_of({"a": SERVING, "b": stalled}).runs] == [True, False]
 
 
 def test_a_cell_shows_an_outage_after_the_healing(matrix_of):
@@ -342,10 +351,8 @@ def test_a_cell_shows_an_outage_after_the_healing(matrix_of):
     healed_s = failover.faults[0].healing.begin_s
     later = {"state": "recovered", "rto": [5.1, 5.5], "certain": [healed_s + 1, healed_s + 6.1]}
     matrix = matrix_of({"cut": replace(failover, outages=(failover.faults[0].rto, later))})
-    (cell,) = matrix.figures.values()
-    assert [(one.seconds, one.beginning) for one in cell.further] == [(5.1, "began after the healing")]
-    assert (cell.text, cell.brief) == ("failed over after 7.0 s; down after the healing", "failover 8 s +")
-    assert "Cuts that interrupt the service after the healing: cut." in answer(matrix)
+    assert text_of(matrix) == "down for 8.0 s, and for 5.1 s after the healing"
+    assert "cut interrupted it for up to 5.1 s after the healing" in conclusion(matrix)
 
 
 def test_a_cell_shows_an_outage_that_began_before_its_cut(matrix_of):
@@ -353,11 +360,8 @@ def test_a_cell_shows_an_outage_that_began_before_its_cut(matrix_of):
     hidden = {"state": "no data", "rto": [0.0, 31.0], "certain": None, "began_before": True}
     cut = msgspec.structs.replace(run.faults[0], rto=hidden)
     before = (recovery(-2, 31),)
-    (cell,) = matrix_of(
-        {"cut": replace(run, faults=(cut,), outages=before, outages_without_fault=before)}
-    ).figures.values()
-    assert cell.sends is not None
-    assert (cell.sends.seconds, cell.sends.beginning, cell.text) == (33, "began 2 s before the cut", "sends stopped")
+    matrix = matrix_of({"cut": replace(run, faults=(cut,), outages=before, outages_without_fault=before)})
+    assert (text_of(matrix), matrix.cells[0].cut.sends.stops) == ("down for 33 s, from 2 s before the cut", True)
 
 
 def ended_steady(run):
@@ -372,183 +376,137 @@ LATE_CONSUMERS = outcome(CourseKind.FAILED_OVER, sends=(0, 8), deliveries=(0, 29
 
 
 @pytest.mark.parametrize(
-    ("run", "brief"),
+    ("run", "words"),
     [
-        (outcome(CourseKind.FAILED_OVER, sends=(0, 45), cut_s=60, takeover_s=12.0), "failover 45 s"),
-        (outcome(CourseKind.FAILED_OVER, sends=(0, 55), cut_s=60, takeover_s=12.0), "down"),
-        (ended_steady(LATE_CONSUMERS), "failover 29 s"),
-        (LATE_CONSUMERS, "no delivery"),
-        (ended_steady(stalled(25, 6)), "no delivery"),
-        (stalled(5, 6), "pause 6 s"),
+        (
+            outcome(CourseKind.FAILED_OVER, sends=(0, 45), cut_s=60, takeover_s=12.0),
+            "paused the service for up to 45 s",
+        ),
+        (outcome(CourseKind.FAILED_OVER, sends=(0, 55), cut_s=60, takeover_s=12.0), "stopped the sends"),
+        (ended_steady(LATE_CONSUMERS), "paused the service for up to 29 s"),
+        (LATE_CONSUMERS, "stopped the deliveries"),
+        (ended_steady(stalled(25, 6)), "stopped the deliveries"),
+        (stalled(5, 6), "paused the service for up to 6.0 s"),
     ],
 )
-def test_an_outage_is_no_stop_if_the_service_came_back_and_stayed(run, brief, matrix_of):
-    matrix = matrix_of({"cut": run})
-    assert matrix.figures["cut", ""].brief == brief
-    assert any(text.startswith("Cuts that stop") for text in answer(matrix)) == (brief in ("down", "no delivery"))
+def test_an_outage_is_no_stop_if_the_service_came_back_and_stayed(run, words, matrix_of):
+    assert dict(answer(matrix_of({"cut": run})))["Service"] == f"cut {words}."
 
 
-def test_each_beginning_of_an_outage_has_its_footnote(matrix_of):
-    runs = {"a": stalled(5, 6), "b": stalled(-2, 6), "c": stalled(5.2, 7), "d": stalled(0.4, 8)}
-    text = render_matrix(matrix_of(runs), "p")
-    assert re.findall(r"\d\.0 s( \[\d])?  ", text) == [" [1]", " [2]", " [1]", ""]
-    assert "[1] began 5 s into the cut; [2] began 2 s before the cut" in text.splitlines()
-
-
-def test_a_long_name_of_a_cut_leaves_its_words_in_one_line(matrix_of):
-    name = "[[leader,sentinel-1],[followers,sentinel-2]]"
-    lines = render_matrix(matrix_of({name: OUTCOMES["losing"]}), "p").splitlines()
-    assert "    lost 7 messages; failed over after 3.1 s" in lines
-
-
-def test_the_outage_of_the_labs_failover_gives_a_cell_no_mark_and_no_remark(matrix_of):
+def test_the_outage_of_the_labs_failover_is_neither_in_a_cell_nor_a_remark(matrix_of):
     failover = outcome(CourseKind.DOWN_UNTIL_HEALING, "invalid", 7, (27, 33), majority_could_serve=True)
     failover = replace(failover, remarks=(ResultWarning(WarningKind.AFTER_ELECTION, "b became master after 13 s."),))
     matrix = matrix_of({"cut": ALONE, "loss of broker-a": failover}, [NamedCut("cut", "ring")], cluster=FAILING_OVER)
-    assert (matrix.figures["cut", ""].brief, "became master" in render_matrix(matrix, "p")) == ("lost 7†", False)
+    assert text_of(matrix) == "lost 7 messages when the leader then failed; kept serving"
+    assert "became master after" not in render_page(matrix, Path("p")).decode()
 
 
-LOSES = "Cuts that lose messages if the leader then fails: cut. The leader had acknowledged them with one copy."
-AT_RISK = "Cuts that leave acknowledged messages on one node only: cut."
+AT_RISK = "left acknowledged messages on one node only"
 
 
 @pytest.mark.parametrize(
-    ("failover", "verdict", "sentences"),
+    ("failover", "code", "happened", "copies"),
     [
-        (LOSS, "invalid", [LOSES, "No cut stops the service.", "Against a loss, use copies=3."]),
-        (SERVING, "valid", [AT_RISK, "No cut stops the service.", "Against a loss, use copies=2."]),
-        (OUTCOMES["undecided"], "unknown", [AT_RISK, "Cuts that have no verdict: cut (with a failover: why)."]),
-        (KeyboardInterrupt(), "unknown", [AT_RISK, "Cuts that have no verdict: cut (a run is missing)."]),
+        (LOSS, ExitCode.INVALID, "lost 7 messages when the leader then failed", 3),
+        (SERVING, ExitCode.VALID, AT_RISK, 2),
+        (OUTCOMES["undecided"], ExitCode.UNKNOWN, f"remained undecided and {AT_RISK}", 2),
+        (KeyboardInterrupt(), ExitCode.UNKNOWN, f"remained undecided and {AT_RISK}", 2),
     ],
 )
-def test_a_cell_with_single_copies_goes_on_with_a_failover(failover, verdict, sentences, matrix_of):
+def test_a_cell_with_single_copies_goes_on_with_a_failover(failover, code, happened, copies, matrix_of):
     matrix = matrix_of({"cut": ALONE, "loss of broker-a": failover}, [NamedCut("cut", "ring")], cluster=FAILING_OVER)
-    assert (matrix.figures["cut", ""].verdict, verdict in matrix.verdicts) == (verdict, True)
-    assert answer(matrix)[1 : 1 + len(sentences)] == sentences
+    parts = dict(answer(matrix))
+    assert (matrix.exit_code, parts["Messages"]) == (code, f"cut {happened}.")
+    assert parts["Change"] == f"use copies={copies}. These runs did not test that."
 
 
 def test_a_workload_without_messages_leaves_writes_on_one_node(matrix_of):
     matrix = matrix_of({"cut": replace(ALONE, lost=None, operations=CallResult("mutex", 900, 0, 0, 0, 1))})
-    assert matrix.figures["cut", ""].text == "900 writes on one node only; kept serving"
-    assert AT_RISK.replace("messages", "writes") in answer(matrix)
+    assert text_of(matrix) == "900 writes on one node only; kept serving"
+    assert AT_RISK.replace("messages", "writes") in conclusion(matrix)
 
 
 def test_a_cell_without_single_copies_or_with_a_loss_needs_no_failover(matrix_of):
     matrix = matrix_of({"sound": SERVING, "losing": replace(ALONE, verdict="invalid", lost=3)}, cluster=FAILING_OVER)
-    assert matrix.verdicts == ["valid", "invalid"]
+    assert [run.outcome.verdict for run in matrix.runs] == ["valid", "invalid"]
 
 
 def test_the_lab_names_its_own_timers_beside_the_times_that_depend_on_them(matrix_of):
     cluster = Cluster(shortened_timers=["down-after=2 (default 30)"])
-    lines = render_matrix(matrix_of({"cut": OUTCOMES["losing"]}, cluster=cluster), "p").splitlines()[-ROWS:]
-    assert "Note: The times are those of the lab's shorter timers: down-after=2 (default" in lines
+    note = "The times are those of the lab's shorter timers: down-after=2 (default 30)."
+    assert note in screen_of(matrix_of({"cut": OUTCOMES["losing"]}, cluster=cluster))
+    assert note not in screen_of(matrix_of({"cut": SERVING}, cluster=cluster))
 
 
-@pytest.mark.slow
-def test_all_35_cuts_and_their_answer_fit_one_screen(matrix_of, tmp_path):
-    cuts = three_broker_cuts()
-    results = [*OUTCOMES.values()] * 9
-    text = render_matrix(matrix_of({cut.name: result for cut, result in zip(cuts, results, strict=False)}, cuts), "p")
-    last_screen = text.splitlines()[-ROWS:]
-    assert max(map(len, last_screen)) <= COLUMNS
-    assert any(line.startswith("cut ") for line in last_screen)
-    assert len(re.findall(r"lost 7|down !|serves|not measured", "\n".join(last_screen))) == 35
-
-
-def test_ten_cuts_with_long_courses_fit_one_screen(matrix_of):
-    long = outcome(CourseKind.DOWN_UNTIL_HEALING, "invalid", 7, (0, 35), takeover_s=4.0, majority_could_serve=True)
-    last_screen = render_matrix(matrix_of({f"leader-role-{n}": long for n in range(10)}), "p").splitlines()[-ROWS:]
-    assert sum(bool(re.fullmatch(r"leader-role-\d +✗ 7 +35 s +untested", line)) for line in last_screen) == 10
+def test_the_names_of_cuts_between_three_brokers_are_explained(matrix_of):
+    cuts = three_broker_cuts()[:2]
+    assert "L leads" in screen_of(matrix_of({cut.name: SERVING for cut in cuts}, cuts))
 
 
 def test_each_cluster_has_its_own_figures_and_answer(matrix_of):
     outcomes = {"both": SERVING, "only-b": OUTCOMES["losing"]}
-    matrix = matrix_of(outcomes, keys=[("both", "system=a"), ("both", "system=b"), ("only-b", "system=b")])
-    assert answer(matrix)[1:] == [
-        "a: No cut loses messages. No cut stops the service.",
-        "b: Cuts that lose messages: only-b. No cut stops the service.",
+    matrix = matrix_of(outcomes, keys=[("both", "wait=0"), ("both", "wait=1"), ("only-b", "wait=1")])
+    assert dict(answer(matrix))["Messages"] == (
+        "with wait=0, both lost nothing. With wait=1, only-b lost 7 messages; both lost nothing."
+    )
+    assert screen_table(screen_of(matrix)) == [
+        ["cut", "wait=0", "wait=1"],
+        ["both", "kept serving", "kept serving"],
+        ["only-b", "–", "invalid: lost 7 messages; kept serving"],
     ]
-    assert render_matrix(matrix, "p").splitlines()[2:6] == [
-        "        a                      b",
-        "cut     lost  sends  delivery  lost  sends  delivery",
-        "both    0     0 s    0 s       0     0 s    0 s",
-        "only-b  –                      ✗ 7   0 s    0 s",
-    ]
-
-
-def test_a_column_keeps_its_key_if_its_value_is_no_name(matrix_of):
-    matrix = matrix_of({"cut": SERVING}, keys=[("cut", "wait=0"), ("cut", "wait=1")])
-    assert [text.partition(":")[0] for text in answer(matrix)[1:]] == ["wait=0", "wait=1"]
 
 
 def test_an_interrupted_matrix_claims_nothing_about_its_other_cuts_and_goes_on_with_them(matrix_of):
     interrupted = matrix_of({"first": SERVING, "second": KeyboardInterrupt()})
-    assert (interrupted.is_interrupted, interrupted.verdicts) == (True, ["valid", "unknown"])
-    assert answer(interrupted) == [
-        "Tried 1 of 2 cuts.",
-        "No cut with a verdict loses messages.",
-        "No cut with a verdict stops the service.",
-        "Cuts that have no verdict: second (not run yet).",
-    ]
+    assert (interrupted.exit_code, "Interrupted with 1 run to go" in screen_of(interrupted)) == (ExitCode.UNKNOWN, True)
+    assert conclusion(interrupted) == (
+        "Messages: second remained undecided; first lost nothing. Service: the service went on during first. "
+        "Reads: linearizable in first."
+    )
     continued = matrix_of({"first": AssertionError("ran again"), "second": SERVING})
-    assert answer(continued) == ["Tried 2 of 2 cuts.", "No cut loses messages.", "No cut stops the service."]
+    assert dict(answer(continued))["Messages"] == "none of the 2 cuts lost messages."
 
 
 def test_a_matrix_that_is_interrupted_between_the_seeds_of_its_last_cut_has_not_passed(matrix_of):
     interrupted = matrix_of({"only": [SERVING, KeyboardInterrupt()]}, seed_count=2)
-    assert interrupted.verdicts == ["valid", "unknown"]
-    assert answer(interrupted)[1:] == ["Cuts that have no verdict: only (a run is missing)."]
-    assert matrix_of({"only": [AssertionError("ran again"), SERVING]}, seed_count=2).verdicts == ["valid", "valid"]
+    assert (interrupted.exit_code, interrupted.cells[0].rate) == (ExitCode.UNKNOWN, "valid 1 of 2")
+    assert matrix_of({"only": [AssertionError("ran again"), SERVING]}, seed_count=2).exit_code == ExitCode.VALID
 
 
-NO_LOSS, NO_STOP = "No cut loses messages.", "No cut stops the service."
-IS_INVALID = "Cuts that are invalid: cut (fails progress-with-quorum)."
-UNMEASURED = "Cuts that leave the service unmeasured: cut."
+NO_LOSS, NO_STOP, FAILED = "cut lost nothing.", "the service went on during cut.", "cut failed a check."
+UNMEASURED, PERHAPS = "cut left the service unmeasured.", "cut failed a check and may have lost messages."
 
 
 @pytest.mark.parametrize(
-    ("runs", "sentences"),
+    ("runs", "messages", "service"),
     [
-        ([SERVING, SERVING], [NO_LOSS, NO_STOP]),
-        ([SERVING, OUTCOMES["undecided"]], ["Cuts that have no verdict: cut (why)."]),
-        ([BROKEN, OUTCOMES["stopping"]], [NO_LOSS, "Cuts that stop the service: cut.", IS_INVALID]),
-        (
-            [SERVING, outcome(CourseKind.PAUSED, sends=(0, 8))],
-            [NO_LOSS, "Cuts that pause the service for up to 8.0 s: cut."],
-        ),
-        (
-            [outcome(CourseKind.PAUSED, sends=(0, 29, "groups"))],
-            [NO_LOSS, "Cuts that stop a part of the service: cut."],
-        ),
-        ([outcome(CourseKind.KEPT_SERVING, deliveries=(1, 29))], [NO_LOSS, "Cuts that stop the deliveries: cut."]),
-        (
-            [outcome(CourseKind.KEPT_ELECTING, sends=(8, 26)), outcome(CourseKind.KEPT_SERVING, deliveries=(1, 29))],
-            [NO_LOSS, "Cuts that stop the deliveries: cut.", "Cuts that pause the service for up to 18 s: cut."],
-        ),
-        ([replace(BROKEN, undecided=3)], ["Cuts that may lose messages: cut.", NO_STOP, IS_INVALID]),
-        (
-            [replace(BROKEN, records=(*BROKEN.records, Check(SURVIVAL, "unknown")))],
-            ["Cuts that may lose messages: cut.", NO_STOP, IS_INVALID],
-        ),
-        ([replace(BROKEN, faults=())], [NO_LOSS, UNMEASURED, IS_INVALID]),
-        ([outcome(CourseKind.NOT_MEASURED)], [NO_LOSS, UNMEASURED]),
-        ([replace(BROKEN, lost=None)], [NO_STOP, IS_INVALID]),
+        ([SERVING, SERVING], NO_LOSS, NO_STOP),
+        ([SERVING, OUTCOMES["undecided"]], "cut remained undecided.", None),
+        ([BROKEN, OUTCOMES["stopping"]], FAILED, "cut stopped the sends."),
+        ([SERVING, outcome(CourseKind.PAUSED, sends=(0, 8))], NO_LOSS, "cut paused the service for up to 8.0 s."),
+        ([outcome(CourseKind.PAUSED, sends=(0, 29, "groups"))], NO_LOSS, "cut stopped some sends."),
+        ([SERVING, outcome(CourseKind.KEPT_SERVING, deliveries=(1, 29))], NO_LOSS, "cut stopped the deliveries."),
+        ([replace(BROKEN, undecided=3)], PERHAPS, NO_STOP),
+        ([replace(BROKEN, records=(*BROKEN.records, Check(SURVIVAL, "unknown")))], PERHAPS, NO_STOP),
+        ([replace(BROKEN, faults=())], FAILED, UNMEASURED),
+        ([outcome(CourseKind.NOT_MEASURED)], NO_LOSS, UNMEASURED),
+        ([replace(BROKEN, lost=None)], FAILED, NO_STOP),
     ],
 )
-def test_the_answer_claims_only_what_all_runs_of_a_cut_have_shown(runs, sentences, matrix_of):
-    assert answer(matrix_of({"cut": runs}, seed_count=len(runs)))[1:] == sentences
+def test_the_answer_claims_only_what_all_runs_of_a_cut_have_shown(runs, messages, service, matrix_of):
+    parts = dict(answer(matrix_of({"cut": runs}, seed_count=len(runs))))
+    assert (parts["Messages"], parts.get("Service")) == (messages, service)
 
 
-def test_the_screen_has_both_parts_of_an_outage_with_or_without_a_known_cause(matrix_of):
+def test_the_page_has_both_parts_of_an_outage_with_or_without_a_known_cause(matrix_of):
     def delayed(until_s, after_s, *names):
         delays = tuple(Delay(DelayKind.TIMER, name, "") for name in names)
         after = AfterElection(leader="b", until_election_s=until_s, after_election_s=after_s, delays=delays)
         return outcome(CourseKind.FAILED_OVER, after_election=after)
 
-    matrix = matrix_of({"a": delayed(12, 33, "tick"), "b": delayed(15, 33, "tick"), "c": delayed(5, 7)})
-    text = " ".join(render_matrix(matrix, "p").split())
-    assert "a and b: Down for 12–15 s until the election, and for 33 s after it (tick)." in text
-    assert "c: Down for 5 s until the election, and for 7 s after it (no known cause)." in text
+    text = page_text(render_page(matrix_of({"a": delayed(12, 33, "tick"), "c": delayed(5, 7)}), Path("p")).decode())
+    assert "down for 12 s until the election, and for 33 s after it (tick)" in text
+    assert "down for 5.0 s until the election, and for 7.0 s after it (no known cause)" in text
 
 
 def test_the_remaining_time_follows_the_pace_of_the_ended_runs():
@@ -586,8 +544,8 @@ def test_only_the_asynchronous_pair_loses_by_cut_and_failover(tmp_path):
     result = lab_run(
         f"partitions --mode master-slave {light} --vary brokerRole=ASYNC_MASTER,SYNC_MASTER --out {tmp_path}"
     )
-    last_screen = " ".join(" ".join(result.stdout.splitlines()[-ROWS:]).split())
+    screen = flat(result.stdout)
     assert result.exit_code == ExitCode.INVALID
-    assert re.search(r"leader-follower ✗ \d+† 0 s 0 s 0 \d+ s untested", last_screen)
-    assert "Against a loss, use brokerRole=SYNC_MASTER and inSyncReplicas=2." in last_screen
-    assert "SYNC_MASTER: No tried cut loses messages. 1 cut stops the service." in last_screen
+    assert re.search(r"with ASYNC_MASTER, leader-follower lost \d+ messages when the leader then failed", screen)
+    assert "use brokerRole=SYNC_MASTER and inSyncReplicas=2." in screen
+    assert "With SYNC_MASTER, leader-follower lost nothing." in screen

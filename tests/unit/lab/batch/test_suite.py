@@ -12,16 +12,13 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from checkers.document.blocks import Span
-from checkers.document.markdown import to_markdown
 from checkers.results.verdict import Record, Validity, Verdict
 from lab.batch.executors import DaskExecutor, LocalExecutor
 from lab.batch.result_file import ResultFile
 from lab.batch.suite import FILE, CellBatch, Execution, TableRuns, runs_of
-from lab.batch.suite_cells import Cell, CellRun, next_run, state
-from lab.batch.suite_table import build_table, render_cell, write_page
-from lab.cli.batches.scenarios import read_scenarios, select_cells
-from lab.cli.batches.suite_run import SuiteRequest, run_suite
+from lab.batch.suite_cells import Cell, CellRun, next_run, state, worst_run
+from lab.cli.batches.scenario_catalogue import read_scenarios, select_cells
+from lab.cli.batches.shipped_suites import SuiteRequest, run_suite
 from lab.cli.main import main
 from lab.errors import PlanError
 from lab.plan.duration import Duration
@@ -30,7 +27,7 @@ from lab.plan.shipped_plans import SHIPPED
 from lab.show import Silent
 from lab.stages.checking.options import RunOptions
 from lab.stages.results.expectation import State, state_of
-from lab.stages.results.outcome import NOT_RUN, REFUSAL, Fault, Outcome, decode_outcome
+from lab.stages.results.outcome import NOT_RUN, REFUSAL, Outcome, decode_outcome
 from tests.examples import thorough
 from tests.unit.lab.judged_outcomes import interrupted_run, judged
 
@@ -83,7 +80,7 @@ def test_a_valid_run_is_not_the_unknown_one_that_a_cell_expects():
 
 def test_a_valid_run_ends_the_tries_but_does_not_make_up_for_an_unknown_one():
     tries = [one(MUST_HOLD, "valid"), one(MUST_HOLD, "unknown", 8)]
-    assert (state(MUST_HOLD, tries), render_cell(MUST_HOLD, tries)) == (State.OPEN, "valid; 1 of 2")
+    assert state(MUST_HOLD, tries) is State.OPEN
     assert next_run(MUST_HOLD, tries, None) is None
     assert state(MUST_HOLD, [*tries, one(MUST_HOLD, NOT_RUN, 9)]) is State.REFUSED
 
@@ -132,23 +129,6 @@ def test_results_of_an_earlier_release_are_refused_in_a_sentence(tmp_path):
     assert said == [f"{tmp_path / FILE} was written by another release; the batch starts over"]
     with results_of(tmp_path, (), show) as results:
         assert (results.results, len(said)) == ([], 1)
-
-
-TOOK = Fault(rpo={"lost SEND_OK": 12, "rpo_time": [1.2, 1.3]})
-
-
-def test_the_table_tells_losses_by_how_often_they_came(tmp_path):
-    cell = Cell("S7", "<b>|hostile|</b>", "async", "invalid", seed=7, rate=200)
-    tries = [one(cell, "invalid", 7, lost=12, acknowledged=4020, faults=(TOOK,)), one(cell, "valid", 8)]
-    table = build_table([cell], lambda _: tries, lambda _, again: ("lab", "run", str(again.seed), "a b"))
-    markdown = to_markdown([table.block("scenario")])
-    assert markdown.startswith("| scenario | description | async |")
-    assert "| **lost 12 of 4,020, up to 1.3 s old; 1 of 2** |" in markdown
-    write_page(tmp_path / "suite.html", "title", "lab suite", table, [table.block("scenario", tmp_path)], markdown)
-    page = (tmp_path / "suite.html").read_text()
-    assert (tmp_path / "suite.md").read_text() == f"{markdown}\n"
-    assert "<b>|hostile" not in page
-    assert "lab run 7 &#39;a b&#39;" in page
 
 
 @pytest.mark.slow
@@ -292,19 +272,13 @@ def test_a_cell_without_an_expected_verdict_is_decided_by_one_run_unless_that_pr
     unknown = [one(QUESTION, "unknown"), one(QUESTION, "unknown", 8)]
     assert next_run(QUESTION, unknown[:1], None) == (8, 200)
     assert (state(QUESTION, unknown), next_run(QUESTION, unknown, None)) == (State.OPEN, None)
-    (shown,) = build_table([QUESTION], lambda _: [*unknown, one(QUESTION, "valid", 9)], lambda *_: ()).cells
-    assert shown.outcome.verdict == "unknown"
+    assert worst_run([*unknown, one(QUESTION, "valid", 9)]).outcome.verdict == "unknown"
 
 
 def test_a_cell_that_cannot_be_tried_gets_no_run_and_is_never_green():
     cell = replace(QUESTION, obstacle="it needs root")
     assert next_run(cell, [], 3) is None
-    table = build_table([cell], lambda _: [], lambda *_: ())
-    (shown,) = table.cells
-    assert (shown.state, shown.content(None).parts) == (
-        State.NOT_TRIED,
-        [("– ", Span("not tried: it needs root", "unknown"))],
-    )
+    assert state(cell, []) is State.NOT_TRIED
 
 
 def test_a_table_continues_after_an_interruption_with_the_cells_that_have_no_verdict_for_their_plan(
@@ -337,13 +311,13 @@ def test_a_suite_starts_over_if_a_plan_or_its_check_has_changed(edited, runs, tm
     (plans := Path("plans")).mkdir()
     scenario = f'{{name = "S", text = "", cells.any = {{plan = "{tmp_path}/plans/plan.toml", expect = "valid"}}}}'
     (plans / "catalogue.toml").write_text(f"scenarios = [{scenario}]\n[configurations.any]")
-    monkeypatch.setattr("lab.cli.batches.scenarios.CATALOGUE", plans / "catalogue.toml")
+    monkeypatch.setattr("lab.cli.batches.scenario_catalogue.CATALOGUE", plans / "catalogue.toml")
     (plans / "plan.toml").write_text('name = "own"\n[judge]\nadd = ["own.py"]\n')
     (plans / "own.py").write_text("def check(rows, faults): return []\n")
     made = []
     monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *run: made.append(run) or Outcome(verdict="valid"))
     monkeypatch.setattr(TableRuns, "finish", lambda _: None)  # as after Ctrl-C
-    suite = partial(run_suite, SuiteRequest(tmp_path, jobs=1), (), as_markdown=False)
+    suite = partial(run_suite, SuiteRequest(tmp_path, jobs=1))
     suite()
     with (plans / edited).open("a") as file:
         file.write("bounds = {}" if edited == "own.py" else "bounds = {rto_s = 1}")

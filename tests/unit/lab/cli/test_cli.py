@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from lab.apps.control.control_socket import newest_cluster
 from lab.apps.control.fault_requests import Injection
 from lab.cli import background_cluster
-from lab.cli.batches.scenarios import list_text, read_scenarios
+from lab.cli.batches.scenario_catalogue import list_text, read_scenarios
 from lab.cli.console import COMMAND_SYNONYMS
 from lab.cli.main import SECTIONS, main
 from lab.cli.run_and_judge import check_history, doctor_text, report_again

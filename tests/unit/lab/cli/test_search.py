@@ -188,14 +188,14 @@ def test_a_search_starts_over_if_the_plans_own_check_has_changed(search, monkeyp
 ENDLESS_RUNS = """
 import os, signal
 from lab.batch import simulated_runs
-from lab.cli.batches import suite_run
+from lab.cli.batches import shipped_suites
 from lab.cli.main import main
 
 def endless(*_):
     print(os.getpid(), flush=True)
     signal.pause()
 
-simulated_runs.judge_simulated = suite_run.carry_out = endless
+simulated_runs.judge_simulated = shipped_suites.carry_out = endless
 main()
 """
 

@@ -13,7 +13,7 @@ import pytest
 import brokerlab
 from checkers.declarations.check_names import CheckCode
 from lab.batch.simulated_runs import judge_simulated
-from lab.cli.batches.scenarios import read_scenarios, select_cells
+from lab.cli.batches.scenario_catalogue import read_scenarios, select_cells
 from lab.cli.batches.search_run import SearchOptions, run_search
 from lab.cli.run_and_judge import plan_of
 from lab.cli.screens.result_screen import result_text

@@ -260,7 +260,8 @@ def check_build(campaign, tmp_path):
 
     def call(*options, tries):
         code = campaign.call("--to", str(tmp_path), *options, tries=tries, main=lab.commands["defects"])
-        return code, [problem.tag for problem in ElementTree.parse(tmp_path / "junit.xml").findall(".//testcase/*")]
+        parts = ElementTree.parse(tmp_path / "junit.xml").findall(".//testcase/*")
+        return code, [part.tag for part in parts if part.tag != "system-out"]
 
     return call
 

@@ -8,15 +8,16 @@ import msgspec
 import pytest
 
 from lab.advice.assessment.trials.latency_cost import measure_latency_cost
+from lab.batch.comparison.stored_pair import pair_result
 from lab.batch.executors import LocalExecutor
 from lab.batch.suite import FILE, Execution, TableRuns
+from lab.batch.table.documents import render_page
 from lab.plan.plan import Plan
 from lab.show import Silent
 from lab.stages.results.comparison import compare
-from lab.stages.results.comparison_page import write_page
 from lab.stages.results.outcome import Outcome
 from lab.stages.results.spread import Difference, Spread, has_latency
-from lab.stages.results.text_tables import comparison_text
+from tests.batch_results import comparison_text
 from tests.unit.lab.advice.assessment.played_assessment import measured
 
 
@@ -83,7 +84,7 @@ def stored(runs: Path, order: str, times) -> list[Path]:
 )
 def test_a_comparison_says_what_the_stored_runs_show_about_latency(tmp_path, order, times, said):
     comparison = compare(*stored(tmp_path, order, times))
-    write_page(comparison, tmp_path / "page.html")
-    for text in (" ".join(comparison_text(comparison).split()), (tmp_path / "page.html").read_text()):
+    page = render_page(pair_result(comparison), tmp_path / "page.html").decode()
+    for text in (" ".join(comparison_text(comparison).split()), page):
         assert said in text
         assert ("slower" in text, "faster" in text) == ("slower" in said, False)

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from checkers.document.markdown import to_markdown
 from lab.advice.audit.proof.failure_domains import failure_domains, failure_plan_tables
-from lab.advice.audit.proof.rendering import proof_document
+from lab.advice.audit.proof.request import about_cluster
 from lab.advice.brokers.rocketmq.deployment.cluster import DeployedCluster, read_cluster, write_cluster
 from lab.advice.brokers.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.advice.brokers.rocketmq.rules import findings
@@ -180,7 +180,7 @@ def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
 def test_names_stay_text(tmp_path: Path) -> None:
     cluster = written(tmp_path, a=f"brokerName=x;;brokerRole=ASYNC_MASTER;;brokerIP1={HOSTILE};;namesrvAddr=n:1")
     all_findings = findings(cluster)
-    document = proof_document(cluster, all_findings, (), (HOSTILE,), Path())
+    document = about_cluster(cluster, all_findings)
     for text in (document_page("", document).decode(), to_markdown(document)):
         assert ("<script>" in text, "&lt;script" in text) == (False, True)
 

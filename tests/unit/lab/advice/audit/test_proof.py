@@ -1,6 +1,5 @@
 """The row of a run in which one failure domain has failed."""
 
-from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -8,14 +7,14 @@ import pytest
 from click.testing import CliRunner
 
 from lab.advice.audit.proof.advice import suggest_remedy
+from lab.advice.audit.proof.costs import describe_outage, worst_first
 from lab.advice.audit.proof.failure_domains import (
     FailureDomain,
     failure_domains,
     failure_plan_tables,
     representative_domains,
 )
-from lab.advice.audit.proof.rows import Row, describe_outage
-from lab.advice.audit.proof.runs import prove
+from lab.advice.audit.proof.request import ProofRequest, prove
 from lab.advice.brokers.rocketmq.deployment.cluster import APPOINTED, Broker, DeployedCluster, read_cluster
 from lab.advice.brokers.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.batch.executors import LocalExecutor
@@ -26,28 +25,16 @@ from lab.show import Silent
 from lab.stages.results.outcome import NOT_RUN, Outcome
 
 AUDITED = Path(__file__).resolve().parents[5] / "docs" / "audited"
-ROW = Row(
-    thing="room a",
-    nodes=("x",),
-    verdict="valid",
-    acknowledged=100,
-    outage_of="not at all",
-    away_s=0.0,
-    queues_all=4,
-    noticed="5.2 s",
-    command="lab run x.toml",
-)
+ROW = {"problem": "", "lost": 0, "verdict": "valid", "away_s": 0.0, "queues": 0}
 
 
-def test_the_worst_comes_first_and_nothing_undecided_looks_safe() -> None:
+def test_the_worst_comes_first() -> None:
     """First a loss, then an undecided run, then an outage without a loss."""
-    lost = replace(ROW, verdict="invalid", lost=3, away_s=1.0)
-    undecided = replace(ROW, verdict="unknown")
-    away = replace(ROW, away_s=None, queues=4)
-    failed = replace(ROW, problem="no disk")
-    rows = [ROW, away, undecided, lost, failed]
-    assert sorted(rows, key=lambda row: row.rank) == [failed, lost, undecided, away, ROW]
-    assert [row.cells()[1] for row in (ROW, undecided, lost)] == ["nothing", "undecided", "3 of 100"]
+    lost = ROW | {"verdict": "invalid", "lost": 3, "away_s": 1.0}
+    undecided = ROW | {"verdict": "unknown"}
+    away = ROW | {"away_s": None, "queues": 4}
+    failed = ROW | {"problem": "no disk"}
+    assert sorted([ROW, away, undecided, lost, failed], key=worst_first) == [failed, lost, undecided, away, ROW]
 
 
 def test_a_broker_that_returns_without_its_topics_is_not_back() -> None:
@@ -57,7 +44,8 @@ def test_a_broker_that_returns_without_its_topics_is_not_back() -> None:
 
 
 def proven(domains, folder, **options):
-    return prove(domains, folder, folder / "runs", Execution(), Silent(), **options)
+    request = ProofRequest(folder=folder, runs_folder=folder / "runs", execution=Execution(), **options)
+    return [cost for _, cost in prove(domains, request, Silent())]
 
 
 def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypatch) -> None:
@@ -74,8 +62,8 @@ def test_what_could_not_run_says_so_and_is_tried_again(tmp_path: Path, monkeypat
     for turn in (1, 2):
         rows = proven(domains, tmp_path)
         assert len(tried) == turn * len(domains)
-        assert {row.problem for row in rows} == {"no namespaces here"}
-        assert all(Path(row.command.split()[-1]).exists() for row in rows)
+        assert {row["problem"] for row in rows} == {"no namespaces here"}
+        assert all(Path(row["command"].split()[-1]).exists() for row in rows)
 
 
 @pytest.mark.slow
@@ -110,10 +98,10 @@ def test_without_root_no_kill_stands_in_for_a_power_cut(tmp_path: Path, monkeypa
 def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("lab.cli.audit.enter_namespace", lambda: None)
-    monkeypatch.setattr("lab.advice.audit.proof.request.prove", lambda *_, **__: [ROW])
+    monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: Outcome(verdict="valid"))
     for options, is_marked in (((), True), (("--system", "rocketmq", "--version", "5.3.3"), False)):
         output = CliRunner().invoke(main, ["audit", str(AUDITED / "one-room.toml"), "--prove", *options]).output
-        assert ROW.thing in output
+        assert "room a" in output.partition("What fails together")[2]
         assert ("the built-in brokers" in " ".join(output.split())) is is_marked
 
 
@@ -133,7 +121,7 @@ def test_an_interrupted_proof_goes_on_where_it_was(tmp_path: Path, monkeypatch) 
     with pytest.raises(InterruptedJudgingError, match="continue from here"):
         proven(domains, tmp_path)
     rows = proven(domains, tmp_path)
-    assert [row.thing for row in rows] == [thing.title for thing in domains]
+    assert [row["thing"] for row in rows] == [thing.title for thing in domains]
     assert ran[1] == ran[2]
     assert len(ran) == len(domains) + 1
     assert proven(domains, tmp_path) == rows

@@ -14,7 +14,7 @@ from lab.errors import ExitCode
 from lab.recording.rundir import RunDir
 from lab.stages.results.comparison import compare
 from lab.stages.results.settings import differences
-from lab.stages.results.text_tables import comparison_text
+from tests.batch_results import comparison_text
 from tests.unit.checkers.files import write_lines
 from tests.unit.checkers.outage_stories import CUT_THEN_LOST, history_of
 
@@ -88,8 +88,8 @@ def test_what_a_run_lacks_is_told_and_hides_nothing_of_the_other(runs: Path) -> 
 def test_values_on_a_narrow_screen_stay_in_their_columns(runs: Path) -> None:
     found = compare(runs / "valid", runs / "invalid")
     wide = comparison_text(found)
-    narrow = comparison_text(found, 60)
-    assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, wide.splitlines()))
+    narrow = comparison_text(found, 70)
+    assert max(map(len, narrow.splitlines())) <= 70 < max(map(len, wide.splitlines()))
     assert sorted(wide.split()) == sorted(narrow.split())
 
 

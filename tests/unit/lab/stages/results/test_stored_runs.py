@@ -19,7 +19,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from checkers.judging.judgement import judge
-from lab.batch.suite_table import render_outcome
+from lab.batch.suite_cells import render_outcome
 from lab.cli.main import main
 from lab.errors import ExitCode, PlanError
 from lab.hosts.manifest import Owner

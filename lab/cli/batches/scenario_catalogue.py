@@ -1,24 +1,19 @@
-"""Scenarios: named plans with the verdict that each configuration must reach. `lab suite` runs them all."""
+"""Reads the shipped scenarios: named plans with the verdict that each configuration must reach."""
 
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from lab.batch.suite_cells import INVALID, Cell, cell_of_plan
-from lab.cli.run_and_judge import carry_out, json_text, plan_of, planted
-from lab.cli.screens.result_screen import result_text
-from lab.errors import ExitCode, PlanError
+from lab.cli.run_and_judge import plan_of
+from lab.errors import PlanError
 from lab.plan.plan import PINNED, ROCKETMQ, Plan
 from lab.plan.planfile import nearest
 from lab.plan.shipped_plans import SHIPPED
 from lab.plan.small_tables import expected_finding
-from lab.show import progress_display
 from lab.stages.checking.options import RunOptions
-from lab.stages.results.expectation import exit_code_of, state_of
-from lab.stages.results.outcome import decode_outcome
 
 CATALOGUE: Final = SHIPPED / "scenarios" / "catalogue.toml"
 WHOSE_VERDICTS: Final = """\
@@ -125,20 +120,6 @@ def list_text(scenarios: Scenarios) -> str:
             if expect:
                 lines.append(f"      {prefix}{', '.join(f'{name} {verdict}' for name, verdict in expect.items())}")
     return "\n".join([*lines, "", WHOSE_VERDICTS])
-
-
-def run_scenario(
-    name: str, configuration: str | None, out: Path, options: RunOptions, *, as_json: bool
-) -> tuple[ExitCode, str]:
-    """Run a scenario. Returns the exit code, 0 only for the expected verdict, and the text for stdout."""
-    scenarios = read_scenarios()
-    scenario = scenarios.scenario(name)
-    cell, plan = scenarios.cell(scenario, configuration or scenario.default, options)
-    result = carry_out(plan, out, show=progress_display())
-    code = exit_code_of([state_of([decode_outcome(result.verdict.encode())], cell.expected)])
-    if as_json:
-        return code, json_text(result.verdict, result.folder, planted(plan))
-    return code, result_text(result.verdict, result.folder, expected=cell.expected or "")
 
 
 def select_cells(scenarios: Scenarios, only: Sequence[str] = (), options: RunOptions = AS_PLANNED) -> dict[Cell, Plan]:
