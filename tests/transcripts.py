@@ -22,7 +22,7 @@ VARYING = {
     "<time>": re.compile(r"\d{8}T\d{6}Z(?:-\d+)?"),
     "<digest>": re.compile(r"\b[0-9a-f]{8}(?=/)"),
     "<address>": re.compile(r"\d+(?:\.\d+){3}:\d+"),
-    "<figure>": re.compile(rf"(?:≤ )?(?<![\w.=-]){NUMBER}(?:–{NUMBER})?(?!\.?\d)"),
+    "<figure>": re.compile(rf"(?:≤ |at most |up to )?(?<![\w.=-]){NUMBER}(?:–{NUMBER})?(?!\.?\d)"),
     "<during the cut>": re.compile(r"(?<=, )(?:while|and from <figure> s on)(?= \S+ could not reach)"),
 }
 """What differs between two runs. Numbers in names, versions and settings do not: broker-a-0, 5.5.1, replicas=2.

@@ -139,6 +139,9 @@ class FlowJudgement:
             has_consumers=bool(self._consumers),
             lost=tuple([key for key in self._keys if key in self._lost] or sorted(self._lost)),
             never_handled=self._in_order(key for one in self._by_share for key in one.never_handled),
+            dropped=dict(
+                Counter(fault for fault, _ in sorted({pair for one in self._by_share for pair in one.blamed()}))
+            ),
             skipped_at_start=self._skipped,
             pending=self._in_order(key for one in self._by_share for key in one.pending),
             stored_twice=self._copies.stored_twice,

@@ -38,7 +38,7 @@ def loss_notes(
             f"{name} reported {count} of the lost keys while no broker could acknowledge them. Wait for the result "
             "of each send, and check its status and its errors; or keep unsent messages where a crash spares them."
         )
-    return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text) for text in texts]
+    return [ProgramFinding(WEAK_ACKNOWLEDGEMENT, Severity.NOTE, text, advice=(text,)) for text in texts]
 
 
 def _lost_last_keys(

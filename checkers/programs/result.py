@@ -43,6 +43,7 @@ class ProgramFinding:
     text: str
     stuck: tuple[str, ...] = ()  # the programs that have never gone on, if it is about those
     is_about_start: bool = False  # it is about the keys from before the consumers handled their first
+    advice: tuple[str, ...] = ()  # those lines of `text` that say what to change
 
 
 def doubt(text: str, kind: str = UNPROVEN) -> ProgramFinding:
@@ -74,6 +75,7 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
     has_consumers: bool = False
     lost: tuple[str, ...] = ()
     never_handled: tuple[str, ...] = ()  # and the brokers will not deliver them again; without the next
+    dropped: dict[str, int] = {}  # by fault: how many of those a consumer has dropped or given up because of it
     skipped_at_start: tuple[str, ...] = ()  # from before the consumers handled their first key
     pending: tuple[str, ...] = ()  # not handled, and the brokers may still deliver them
     stored_twice: int | None = None
@@ -95,7 +97,7 @@ class FlowFigures(msgspec.Struct, frozen=True, kw_only=True):
             state = f"are in {self.topic}, and the {handled:,} from before the last faults were handled"
         if self.dead_letters:
             state += f", apart from {self.dead_letters:,} in a dead-letter queue"
-        later = f"; {self.unchecked:,} more came after the end, and were not checked" if self.unchecked else ""
+        later = f"; {self.unchecked:,} more were acknowledged after the last check" if self.unchecked else ""
         return f"all {self.acknowledged:,} acknowledged keys {state}{later}"
 
 

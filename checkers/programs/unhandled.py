@@ -1,7 +1,8 @@
 """Judges messages that are in the topic but that a user's consumers never handled: skipped, or still pending?"""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
+from typing import Final
 
 import msgspec
 
@@ -25,6 +26,11 @@ from checkers.programs.recording import Recording
 from checkers.programs.result import ProgramFinding
 from checkers.programs.stored_keys import StoredKeys
 from checkers.text.formatting import listed
+
+_MARKS_FIRST_ADVICE: Final = (
+    "The consumer may mark a message as done before its work is complete, and skip it when it comes again: store both "
+    "in one transaction. If that write is no part of its work, use --handled-query."
+)
 
 
 class UnhandledKeys:
@@ -66,6 +72,15 @@ class UnhandledKeys:
             self.missing = abandoned_keys(self.missing, handled, self._last_pending(), self._stored)
         self.findings = self._unhandled_findings(self.missing) if self.missing else []
 
+    def blamed(self) -> Iterator[tuple[str, str]]:
+        """Yield the id of a fault with each key that its stop has dropped, or that was given up in its outage."""
+        yield from ((drop.fault, key) for drop in self.drops if drop.fault for key in drop.keys)
+        given_up = set(self._given_up).difference(*(drop.keys for drop in self.drops))
+        for fault in self._faults if given_up else ():
+            met = given_up.intersection(keys_in_outages([fault], self._times_ns, self._consumers))
+            given_up -= met
+            yield from ((fault.id, key) for key in met)
+
     def _unhandled_findings(self, missing: Sequence[str]) -> list[ProgramFinding]:
         """Return the findings about the ``missing`` keys, which no consumer has handled, and store the keys by kind.
 
@@ -106,7 +121,7 @@ class UnhandledKeys:
             finding = replace(finding, text="\n".join([finding.text, *map(drop_text, self.drops)]))
             if caveat := partly_pending_text(skipped, answer, self._stored, others):
                 finding = replace(finding, text=f"{finding.text}\n{caveat}")
-            findings.append(self._add_explanation(finding, skipped, order))
+            findings.append(self._add_explanation(finding, skipped, order, is_final=not caveat))
         self.pending = [key for key in missing if key in pending]
         if self.pending and answer is not None:
             findings.append(pending_finding(self.pending, len(keys), answer))
@@ -161,9 +176,11 @@ class UnhandledKeys:
             holders = list(self._consumers)
         return stall_finding(missing, keys, holders, self._faults) if holders else None
 
-    def _add_explanation(self, finding: ProgramFinding, missing: Sequence[str], keys: Sequence[str]) -> ProgramFinding:
+    def _add_explanation(
+        self, finding: ProgramFinding, missing: Sequence[str], keys: Sequence[str], *, is_final: bool = False
+    ) -> ProgramFinding:
         """Return a finding about unhandled keys with further lines: how many of them are still in the topic, and
-        advice."""
+        advice. It `is_final` if the brokers will deliver none of them again."""
         topic = self._topic
         lines = [finding.text]
         if len(self._groups) > 1:
@@ -174,7 +191,9 @@ class UnhandledKeys:
                 "them on purpose, have it print their keys, too."
             )
         if stored := len({*self._stored.copies(missing), *set(missing).intersection(self._reading.mentioned)}):
-            lines.append(f"{stored} of them {'is' if stored == 1 else 'are'} still in the topic {topic}.")
+            rewind = "; a consumer gets {} again only if it rewinds" if is_final else ""
+            verb, them = ("is", "it") if stored == 1 else ("are", "them")
+            lines.append(f"{stored} of them {verb} still in the topic {topic}{rewind.format(them)}.")
         if (gone := len(missing) - stored) > 0:
             lines.append(
                 f"The lab does not find {gone} of them in {topic}, and cannot tell whether the cluster has lost "
@@ -183,16 +202,14 @@ class UnhandledKeys:
             lines += self._last_behaviours("").seen.get("sends", ())
         unexplained = set(missing).difference(*(drop.keys for drop in self.drops))
         if given_up := [key for key in self._given_up if key in unexplained]:
-            lines += [outage_text(given_up), OUTAGE_ADVICE]
+            lines.append(outage_text(given_up))
+            advice = [OUTAGE_ADVICE]
         elif self._were_skipped_again(missing):
-            lines.append(
-                "The consumer may mark a message as done before its work is complete, and skip it when it comes "
-                "again: store both in one transaction. If that write is no part of its work, use --handled-query."
-            )
+            advice = [_MARKS_FIRST_ADVICE]
         else:
             is_killed = was_killed(self._consumers, self._faults)
-            lines += unhandled_advice(missing, keys, self._last_behaviours(topic), was_killed=is_killed)
-        return replace(finding, text="\n".join(lines))
+            advice = unhandled_advice(missing, keys, self._last_behaviours(topic), was_killed=is_killed)
+        return replace(finding, text="\n".join([*lines, *advice]), advice=tuple(advice))
 
     def _were_skipped_again(self, missing: Sequence[str]) -> bool:
         """Return whether all these keys were dropped by a crash between two writes for a message, before any commit."""

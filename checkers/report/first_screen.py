@@ -1,4 +1,4 @@
-"""Selects what the first screen of a report shows: the reason for the verdict, commands to try, and a few figures."""
+"""The summary with which a report begins: what is lost or stops and why, what to change, and if that was tested."""
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
@@ -10,29 +10,32 @@ from typing import Final
 from checkers.declarations.check_names import CheckCode, name_of
 from checkers.facts.service.group_outages import GroupOutage
 from checkers.programs.result import NOT_TRIED, FlowFigures, ProgramsResult
-from checkers.results.reasons import SentenceKind
-from checkers.results.result_warnings import Figure, WarningKind, is_remarked, marked
+from checkers.results.reasons import CAUSE_KINDS, SentenceKind
+from checkers.results.result_warnings import Figure, WarningKind, is_remarked, marked, verdict_limits
 from checkers.results.summary import Summary, outage_text
 from checkers.results.verdict import Severity
 
-CHARS: Final = 460
-"""How many characters of further sentences are shown. The others are folded, so that the charts fit on the screen."""
-_CAUSES: Final = (SentenceKind.LOSS, SentenceKind.SHARED_CAUSE, SentenceKind.TOPIC_GONE, SentenceKind.KNOWN_DEFECT)
-"""The sentences that say why messages were lost. They are never folded."""
+WORDS: Final = 150
+"""The length of the summary, unless the result, the figures and the change alone are longer."""
+UNTESTED_BY_COMMAND: Final = "Try this change; no run has tested it yet:"
+UNTESTED: Final = "No run has tested this change yet."
 
 
 @dataclass(frozen=True, slots=True)
 class FirstScreen:
-    """The texts of the first screen: the headline, the paragraphs below it (`next`), the folded sentences (`more`), and
-    commands. `figures` has for each figure its text, its label, and whether it is bad."""
+    """The summary has the headline (`first`), the paragraphs below it (`next`), the `figures`, what to change, and the
+    `remarks` that limit the verdict. What must not be folded and has no room there comes `later`."""
 
     first: str
+    figures: tuple[tuple[str, str, bool], ...]  # each with its text, its label, and whether it is bad
+    edits: tuple[tuple[str, ...], ...]  # each sentence in parts; every second part is a line to add
+    advice: tuple[str, ...]  # commands
+    untested: str  # says that the change is only advice; empty without one
     next: tuple[str, ...]
-    more: tuple[str, ...]
-    advice: tuple[str, ...]
-    figures: tuple[tuple[str, str, bool], ...]
-    edits: tuple[tuple[str, ...], ...] = ()  # each sentence in parts; every second part is a line to add
-    remarks: tuple[str, ...] = ()  # never folded; without the tested system, which the page's first line names
+    remarks: tuple[str, ...]
+    later: tuple[str, ...]
+    more: tuple[str, ...]  # the folded sentences
+    more_remarks: tuple[str, ...]
 
 
 _WORDS: Final = {
@@ -48,35 +51,67 @@ def first_screen(
     affected: str = "",
     avoided: GroupOutage | None = None,
     programs: ProgramsResult | None = None,
+    beside: Sequence[str] = (),
 ) -> FirstScreen:
     """Return the texts of the first screen for the summary of a verdict. `folder` is that of the run, and
     `affected` says what was down in the longest outage. `avoided` is the longest outage of a group during which
-    producers used the others. `programs` is given if a user's programs have sent the messages."""
+    producers used the others. `programs` is given if a user's programs have sent the messages. The page's own texts
+    `beside` these count for the length."""
+    first, reasons, changes = _result_reasons_and_changes(summary, programs)
+    warnings = [one for one in summary.remarks if one.kind is not WarningKind.SYSTEM and one.text != first]
+    reasons = [text for text in reasons if not is_remarked(text, warnings)]
+    limits = [warning.footnote for warning in verdict_limits(warnings, is_explained=summary.is_explained)]
+    figures = tuple(_figures(summary, affected, avoided, programs.flows if programs else ()))
+    advice = tuple(_without_local_path(command, folder) for command in summary.advice)
+    edits = (*(tuple(edit.split("`")) for edit in summary.edits), *((text,) for text in changes))
+    untested = UNTESTED_BY_COMMAND if advice else UNTESTED if edits else ""
+
+    fixed = (*beside, first, *summary.edits, *changes, *advice, untested, *(f"{one[0]} {one[1]}" for one in figures))
+    room = WORDS - _word_count(fixed)
+    kinds = {sentence.text: sentence.kind for sentence in summary.sentences}
+    causes = [text for text in reasons if kinds.get(text) in (*CAUSE_KINDS, SentenceKind.DRAWBACK)]
+    unfolded = dict.fromkeys([*limits, *reasons[:1]] if summary.passed else [*causes, *reasons[:1], *limits])
+    # That other checks report the same loss is no news.
+    ranked = [*unfolded, *(text for text in reasons if kinds.get(text) is not SentenceKind.CONSEQUENCES)]
+    shown: list[str] = []
+    for text in dict.fromkeys(ranked):
+        if (room := room - _word_count([text])) < 0:
+            break
+        shown.append(text)
+    return FirstScreen(
+        first=first,
+        figures=figures,
+        edits=edits,
+        advice=advice,
+        untested=untested,
+        next=tuple(_paragraphs(text for text in reasons if text in shown)),
+        remarks=tuple(text for text in limits if text in shown),
+        later=tuple(text for text in unfolded if text not in shown),
+        more=tuple(text for text in reasons if text not in shown and text not in unfolded),
+        more_remarks=tuple(warning.footnote for warning in warnings if warning.footnote not in limits),
+    )
+
+
+def _word_count(texts: Iterable[str]) -> int:
+    return sum(len(text.split()) for text in texts)
+
+
+def _result_reasons_and_changes(summary: Summary, programs: ProgramsResult | None) -> tuple[str, list[str], list[str]]:
+    """Return the headline, the further sentences with the most telling first, and what to change in the programs."""
     first, *others = summary.why or (_WORDS[summary.verdict],)
-    about_programs: list[str] = []
+    changes: list[str] = []
     if programs is not None and summary.passed:
         first = _valid_headline(summary, programs.flows) or first
     if programs is not None and programs.findings:
-        first, *about_programs = _program_lines(summary, programs, first)
+        first, *lines = _program_lines(summary, programs, first)
+        changes = list(dict.fromkeys(line for one in programs.findings for line in one.advice if line in lines))
         check = name_of(CheckCode.PROGRAMS_GO_ON)
         others = [sentence.text for sentence in summary.sentences[1:] if sentence.check != check]
-    warnings = [one for one in summary.remarks if one.kind is not WarningKind.SYSTEM and one.text != first]
+        others = [*(line for line in lines if line not in changes), *others]
     # Without a loss, these tell more than the findings of the checks.
     kinds = () if summary.lost else (SentenceKind.KNOWN_DEFECT, SentenceKind.ONSET)
     leading = [sentence.text for sentence in summary.sentences if sentence.kind in kinds][:2]
-    why = (first, *leading, *(text for text in others if text not in leading and not is_remarked(text, warnings)))
-    shown = next((count for count in range(len(why), 1, -1) if sum(map(len, why[1:count])) <= CHARS), 1)
-    causes = {sentence.text for sentence in summary.sentences if summary.lost and sentence.kind in _CAUSES}
-    folded = tuple(text for text in why[shown:] if text not in causes)
-    return FirstScreen(
-        first=why[0],
-        next=(*_paragraphs(text for text in why[1:] if text not in folded), *about_programs),
-        more=folded,
-        advice=tuple(_without_local_path(command, folder) for command in summary.advice),
-        figures=tuple(_figures(summary, affected, avoided, programs.flows if programs else ())),
-        edits=tuple(tuple(edit.split("`")) for edit in summary.edits),
-        remarks=tuple(warning.footnote for warning in warnings),
-    )
+    return first, list(dict.fromkeys([*leading, *others])), changes
 
 
 def _valid_headline(summary: Summary, flows: Sequence[FlowFigures]) -> str:
@@ -88,15 +123,12 @@ def _valid_headline(summary: Summary, flows: Sequence[FlowFigures]) -> str:
 
 
 def _program_lines(summary: Summary, programs: ProgramsResult, result: str) -> list[str]:
-    """Return the headline and a paragraph for each finding about a user's programs, as `lab try` prints them. A finding
+    """Return the headline and the lines of the findings about a user's programs, as `lab try` prints them. A finding
     that decides the verdict replaces the `result` as the headline. What was not tried limits only a pass."""
     findings = [one for one in programs.findings if summary.passed or one.kind != NOT_TRIED]
-    texts = [one.text for one in findings]
+    lines = [line for one in findings for line in one.text.splitlines()]
     deciding = {"invalid": Severity.VIOLATION, "unknown": Severity.UNDECIDED}.get(summary.verdict)
-    if summary.lost or not findings or findings[0].severity is not deciding:
-        return [result, *texts]
-    headline, _, rest = texts[0].partition("\n")
-    return list(filter(None, (headline, rest, *texts[1:])))
+    return [result, *lines] if summary.lost or not findings or findings[0].severity is not deciding else lines
 
 
 def _without_local_path(command: str, folder: Path | None) -> str:
@@ -132,10 +164,11 @@ def _figures(
         yield f"{summary.lost_undelivered:,}", "of the lost never reached a consumer", summary.lost_undelivered > 0
     if summary.undecided:
         yield f"{summary.undecided:,}", "undecided", True
-    if owed := sum((flow.acknowledged or 0) - flow.only_stored for flow in flows if flow.has_consumers):
+    owed = sum((flow.acknowledged or 0) - flow.only_stored for flow in flows if flow.has_consumers)
+    if owed and owed != summary.acknowledged:
         yield f"{owed:,}", "had to be handled", False
     if unchecked := sum(flow.unchecked for flow in flows):
-        yield f"{unchecked:,}", "more came after the end, and were not checked", False
+        yield f"{unchecked:,}", "more were acknowledged after the last check", False
     if summary.never_handled:
         yield f"{summary.never_handled:,}", "never handled", True
     if summary.redelivered:

@@ -31,7 +31,7 @@ from checkers.report.history_page.run_calls import call_section, example_of_run
 from checkers.report.history_page.run_queues import queue_section
 from checkers.report.leaders_and_faults import faults, leaders
 from checkers.report.log_lines import log_lines
-from checkers.report.log_result import log_result, settings_text
+from checkers.report.log_result import log_result
 from checkers.report.operations import operations
 from checkers.report.queue_view import queue_views
 from checkers.report.run_description import RunDescription, describe_run
@@ -44,6 +44,7 @@ from checkers.report.terminal import (
     downtime_text,
     further_outage_cells,
     loss_text,
+    never_handled_by_fault,
     own_nodes_text,
     recovery_text,
 )
@@ -56,7 +57,7 @@ from checkers.results.verdict import Anomaly, Record, Severity, Validity, Verdic
 from checkers.safe_files import replace_file
 from checkers.text.escaping import clipped
 from checkers.text.formatting import joined
-lazy from checkers.report.key_data import DroppingStop, KeyData
+lazy from checkers.report.key_data import KeyData
 
 OPERATIONS_SHOWN: Final = 8
 EVIDENCE_SHOWN: Final = 2000
@@ -275,15 +276,14 @@ def _without_folder(text: str, folder: Path | None) -> str:
     return text if folder is None else text.replace(f"{folder.resolve()}/", "")
 
 
-def _fault(fault: FaultRow, words: Words, folder: Path | None, stops: Sequence[DroppingStop]) -> dict[str, Any]:
-    """Return the values for the template's row of a fault. It may be one of the `stops` that have dropped keys."""
+def _fault(fault: FaultRow, words: Words, folder: Path | None, dropped: int) -> dict[str, Any]:
+    """Return the values for the template's row of a fault. Consumers never handled `dropped` messages for it."""
     evidence_texts = []
     for word, evidence in (("injected", fault.injection_evidence), ("healed", fault.healing_evidence)):
         if evidence:
             text = _without_folder(msgspec.json.encode(evidence).decode(), folder)
             evidence_texts.append((word, text[:EVIDENCE_SHOWN]))
     begin_s = fault.injection.begin_s
-    dropped = sum(stop.keys for stop in stops if stop.fault == fault.id)
     has_loss = bool(fault.rpo and (fault.rpo["rpo_count"][1] or fault.rpo["lost weaker"]))
     rpo_text = NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, words)
     return {
@@ -298,7 +298,7 @@ def _fault(fault: FaultRow, words: Words, folder: Path | None, stops: Sequence[D
     }
 
 
-def _first_screen(verdict: Verdict, folder: Path | None) -> FirstScreen:
+def _first_screen(verdict: Verdict, folder: Path | None, beside: Sequence[str] = ()) -> FirstScreen:
     """Return the texts of the first screen, whose outages say whether they are the topic's or a group's."""
     recoveries = verdict.downtimes
     group_outages = (outage for rto in recoveries for outage in avoided_group_outages(rto))
@@ -309,7 +309,16 @@ def _first_screen(verdict: Verdict, folder: Path | None) -> FirstScreen:
         affected = verdict.words.topic if avoided else ""
     record = verdict.record(CheckCode.PROGRAMS_GO_ON)
     programs = parse_programs_result(record.details) if record and verdict.subject else None
-    return first_screen(verdict.summary, folder, affected, avoided, programs)
+    return first_screen(verdict.summary, folder, affected, avoided, programs, beside)
+
+
+def _listed_as(folder: Path | None) -> str:
+    """Return the path of a run below the folder whose index lists it; empty if it is in no such folder."""
+    if folder is None:
+        return ""
+    folder = folder.resolve()
+    is_listed = (folder.parent.parent / "latest").is_symlink() and folder.parent.name != "up"  # as `run_folders` has it
+    return f"{folder.parent.name}/{folder.name}" if is_listed else ""
 
 
 def render_html(
@@ -326,8 +335,14 @@ def render_html(
     logs = log_result(verdict.linearizable)
     keys = _key_data(verdict, facts)
     stops = keys.dropping_stops() if keys else []
+    unhandled = never_handled_by_fault(verdict)
     lost = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     data = pack_data(_page_data(verdict, facts, folder, description.start, keys))
+    system = own_nodes_text(verdict) or history.meta.system
+    settings = shorten(description.settings_line if changed is None else changed, SETTINGS_SHOWN, placeholder=" …")
+    promise = f"Promise: {verdict.promise}" if verdict.valid and verdict.promise else ""
+    head = (verdict.valid.word, description.name, "(simulated)" * verdict.simulated, system, settings, description.date)
+    beside = (*head, promise, logs.line if logs else "", *verdict.needed_releases, "copy")
     return (
         templates()
         .get_template("report.html.j2")
@@ -335,18 +350,18 @@ def render_html(
             verdict=verdict,
             word=verdict.valid.word,
             name=description.name,
-            changed=shorten(
-                description.settings_line if changed is None else changed, SETTINGS_SHOWN, placeholder=" …"
-            ),
+            changed=settings,
+            listed_as=_listed_as(folder),
+            promise=promise,
             date=description.date,
             totals=list(keys.totals()) if keys else [],
-            system=own_nodes_text(verdict) or history.meta.system,
+            system=system,
             claims=claims_text(verdict),
-            summary=_first_screen(verdict, folder),
+            summary=_first_screen(verdict, folder, beside),
             promised=_promised(verdict),
             fate_columns=fate_columns(_promised(verdict)),
             downtime_heading=marked("downtime", Figure.DOWNTIME, verdict.remarks),
-            faults=[_fault(fault, verdict.words, folder, stops) for fault in verdict.fault_rows],
+            faults=[_fault(fault, verdict.words, folder, unhandled[fault.id]) for fault in verdict.fault_rows],
             further_outages=list(further_outage_cells(verdict)),
             other_stops=[stop for stop in stops if not stop.fault],
             checks=[_check(history, record, verdict.words) for record in verdict.records],
@@ -358,7 +373,6 @@ def render_html(
             linearizability=queue_section(facts) if verdict.has_messages else call_section(verdict, facts),
             example=example_of_run(verdict),
             logs=logs,
-            settings=shorten(settings_text(history.meta), 2 * SETTINGS_SHOWN, placeholder=" …"),
             tables=tables(verdict),
             chart="" if keys else timeline(read_series(history, lost)),
             page={

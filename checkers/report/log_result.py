@@ -3,7 +3,6 @@
 from dataclasses import dataclass
 
 from checkers.counter_examples.example_picture import ExamplePicture, Row
-from checkers.history.meta import Meta
 from checkers.results.linearizability_result import YES, Linearizability, LogAnomaly
 
 
@@ -24,13 +23,6 @@ def log_result(result: Linearizability | None) -> LogResult | None:
     if (anomaly := result.worst) is None:
         return LogResult(result.render(), "valid" if result.reads == YES else "note")
     return LogResult(result.render(), "allowed" if result.is_allowed else "invalid", anomaly.text, _picture(anomaly))
-
-
-def settings_text(meta: Meta) -> str:
-    """Return the mode of a run, and the settings that decide what its acknowledgements promise."""
-    settings = meta.settings or {setting.name: setting.value for setting in meta.started.settings}
-    mode = [f"mode {meta.mode}"] if meta.mode else []
-    return ", ".join([*mode, *(f"{name}={value}" for name, value in settings.items())])
 
 
 def _picture(anomaly: LogAnomaly) -> ExamplePicture | None:

@@ -1,5 +1,6 @@
 """Renders the report of a run for a terminal: what was promised, the faults, the checks, and the verdict."""
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import compress
 from typing import Any, Final
@@ -28,6 +29,7 @@ from checkers.results.verdict import Metric, Record, Severity, Validity, Verdict
 from checkers.text.escaping import visible_line
 from checkers.text.tables import column_widths, render_columns
 from checkers.text.wrapping import wrap
+lazy from checkers.programs.result import parse_programs_result
 
 WIDTH: Final = 100
 REASONS_SHOWN: Final = 12
@@ -182,6 +184,18 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
         parts.append(f"{row['lost weaker']:,} weaker")
     warning = " (nearest fault)" if row.get("proven") is False else ", same loss" if row.get("shared_with") else ""
     return "; ".join(parts) + warning
+
+
+def never_handled_by_fault(verdict: Verdict) -> Counter[str]:
+    """Count, by the id of a fault, the stored messages that consumers never handled because of it."""
+    counts: Counter[str] = Counter()
+    for cause in verdict.summary.causes:
+        if cause.outcome == "never handled" and cause.faults:
+            counts[cause.faults[-1]] += cause.messages
+    if record := verdict.record(CheckCode.PROGRAMS_GO_ON):
+        for flow in parse_programs_result(record.details).flows:
+            counts.update(flow.dropped)
+    return counts
 
 
 def _proof_text(fault: FaultRow) -> str:

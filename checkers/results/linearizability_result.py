@@ -85,7 +85,7 @@ class Linearizability:
 
     @property
     def is_allowed(self) -> bool:
-        """Whether there are anomalies, and the settings allow all of them."""
+        """Whether there are anomalies, and none of them breaks a promise."""
         return bool(self.anomalies) and all(anomaly.is_allowed for anomaly in self.anomalies)
 
     def allows_all_in(self, queue: str) -> bool:
@@ -98,13 +98,13 @@ class Linearizability:
         return min(self.anomalies, key=lambda anomaly: (anomaly.is_allowed, not anomaly.example), default=None)
 
     def render(self) -> str:
-        """Return the line, such as "linearizable: sends yes; reads no (3 rolled back), which these settings allow"."""
+        """Return the line, such as "linearizable: sends yes; reads no (3 rolled back), which breaks no promise"."""
         if self.reason:
             return f"linearizable: {UNKNOWN}, since {self.reason}"
         sends = self._answer_text(SENDS, self.sends)
         if self.sends == UNKNOWN:
             sends += f" ({self.not_read_back:,} not read back)" if self.not_read_back else " (incomplete final read)"
-        reads = self._answer_text(READS, self.reads) + (", which these settings allow" if self.is_allowed else "")
+        reads = self._answer_text(READS, self.reads) + (", which breaks no promise" if self.is_allowed else "")
         if not self.empty_reads:
             reads = "freshness of reads not tested" if self.reads == NOT_TESTED else f"{reads}; freshness not tested"
         return f"linearizable: {sends}; {reads}"
@@ -116,7 +116,7 @@ class Linearizability:
         if self.anomalies:
             answer = "only the sends" if self.sends == YES else "no"
             text = f"{answer}; {joined([anomaly.render_in_words() for anomaly in self.anomalies], len(PHRASES))}"
-            text += ", which is no error with these settings" if self.is_allowed else ""
+            text += ", which breaks no promise" if self.is_allowed else ""
         elif self.sends == self.reads == YES:
             text = "yes, both sends and reads"
         elif self.sends == YES:

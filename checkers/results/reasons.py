@@ -6,6 +6,7 @@ Programs decide by the kind and only show the text, so a text can be reworded wi
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass
 from enum import StrEnum
+from typing import Final
 
 
 class ReasonKind(StrEnum):
@@ -61,6 +62,10 @@ class SentenceKind(StrEnum):
     DRAWBACK = "drawback"  # of the advised settings
     CRASH = "crash"  # brokerlab failed while it judged or explained the run
     OTHER = "other"
+
+
+CAUSE_KINDS: Final = (SentenceKind.LOSS, SentenceKind.SHARED_CAUSE, SentenceKind.TOPIC_GONE, SentenceKind.KNOWN_DEFECT)
+"""The sentences that say why messages were lost."""
 
 
 @dataclass(frozen=True, slots=True)

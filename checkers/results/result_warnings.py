@@ -106,6 +106,20 @@ def is_remarked(sentence: str, warnings: Iterable[ResultWarning]) -> bool:
     return any(sentence in warning.text for warning in warnings)
 
 
+def verdict_limits(warnings: Iterable[ResultWarning], *, is_explained: bool) -> list[ResultWarning]:
+    """Return the warnings that stand beside a verdict. The others describe the system, or how to read a measurement.
+
+    A machine that has only slowed the sends counts if it may have caused a verdict that `is_explained` by nothing else.
+    """
+
+    def is_limit(warning: ResultWarning) -> bool:
+        if warning.kind is WarningKind.MACHINE:
+            return Figure.DOWNTIME in warning.figures or not (warning.figures and is_explained)
+        return not warning.figures and warning.kind not in (WarningKind.SYSTEM, WarningKind.PROLONGED)
+
+    return [*filter(is_limit, warnings)]
+
+
 def marked(text: str, figure: Figure, warnings: Iterable[ResultWarning]) -> str:
     """Return the text of a measurement, with an asterisk if the machine's trouble may have inflated it."""
     is_inflated = any(warning.kind is WarningKind.MACHINE and figure in warning.figures for warning in warnings)

@@ -294,7 +294,7 @@ class Summary:
     """For a system with logs: whether `sends` and `reads` were linearizable (`yes`, `no`, `not tested`, or `unknown`
     after an incomplete final read or with a `reason`), the line as `text`, and the numbers of `empty_reads` and of
     messages `not_read_back`. Each of the `anomalies` has `of`, `kind`, `count`, `queues`, `stale_s`, a `text` and an
-    `example` as in `operations`. `is_allowed` says that the settings allow an anomaly, or all of them."""
+    `example` as in `operations`. `is_allowed` says that an anomaly, or each of them, breaks no promise."""
     remarks: tuple[ResultWarning, ...] = ()
     """What limits the result. Each has a `kind`, such as `system`, `vendor-differs`, `no-fault`, `caveat` or `machine`,
     a `text`, and the `figures` that depend on it: `downtime`, `latency` or `rate`."""
@@ -320,6 +320,11 @@ class Summary:
     def sentences_of(self, kind: SentenceKind) -> list[Sentence]:
         """Return the sentences of one kind."""
         return [sentence for sentence in self.sentences if sentence.kind is kind]
+
+    @property
+    def is_explained(self) -> bool:
+        """Whether the run has passed or has lost messages, neither of which a slow machine can bring about."""
+        return self.passed or bool(self.lost or self.never_handled)
 
     @property
     def longest_consumer_outage_s(self) -> Interval | None:

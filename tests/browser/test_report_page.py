@@ -53,6 +53,14 @@ def invalid(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return reported(RUN, tmp_path_factory.mktemp("runs"))
 
 
+def test_a_report_leads_to_the_index_unless_it_was_forwarded(tmp_path: Path, open_page: Open) -> None:
+    (tmp_path / "plan").mkdir()
+    (tmp_path / "latest").symlink_to("plan/valid")
+    report = reported(RECORDINGS / "valid", tmp_path / "plan")
+    assert open_page(report).locator("#all-runs").evaluate("link => link.href") == (tmp_path / "index.html").as_uri()
+    expect(open_page(report.copy_into(tmp_path)).locator("#all-runs")).to_be_hidden()
+
+
 class Lost:
     """A message that the recording lost after a reader had it, by what its history says."""
 
@@ -232,6 +240,9 @@ def test_the_first_screen_says_what_when_why_and_what_to_change(
     assert "because brokerRole=ASYNC_MASTER" in page.locator("h1 + p").inner_text()
     assert "--set brokerRole=SYNC_MASTER" in page.locator(".advice").inner_text()
     assert page.locator(".word").inner_text() == "INVALID"
+    for label in page.locator(".of-example .beside").all():
+        inner, outer = label.bounding_box(), label.locator("..").bounding_box()
+        assert outer["x"] <= inner["x"] <= inner["x"] + inner["width"] <= outer["x"] + outer["width"] + 1
     strips = page.locator("#timeline").inner_text()
     name = page.locator(".strip-name").first
     name.evaluate("element => element.textContent = 'broker-a-10'")

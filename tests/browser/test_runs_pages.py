@@ -38,7 +38,9 @@ def test_the_index_shows_verdicts_on_a_phone_and_leads_to_reports(runs: Path, op
     expect(page.locator("td span.tone-invalid")).to_be_in_viewport(ratio=1)
     expect(page.locator("td b.tone-invalid")).to_have_text("2")
     expect(page.get_by_text(HOSTILE)).to_have_count(1)
-    assert page.get_by_role("link").get_attribute("href") == "./invalid/report.html"
+    assert page.locator("td a").get_attribute("href") == "./invalid/report.html"
+    assert page.locator(".counts a").all_inner_texts() == ["1 invalid", "1 unknown", "1 valid"]
+    assert page.locator("td span.tone-invalid, td span.tone-valid").all_inner_texts() == ["invalid", "valid"]
 
 
 def test_the_index_has_the_verdicts_and_counts_of_the_json_also_on_paper(runs: Path, open_page: Open) -> None:
@@ -48,6 +50,7 @@ def test_the_index_has_the_verdicts_and_counts_of_the_json_also_on_paper(runs: P
     for row in (row for row in rows if row["verdict"] in ("valid", "invalid")):
         cells = page.locator("tr", has_text=re.compile(rf"^{row['name']} ")).locator("td").all_inner_texts()
         assert cells[1:4] == [row["verdict"], f"{row['lost']:,}", f"{row['acknowledged']:,}"]
+        assert cells[5] == str(row["seed"])
     assert within_sheet(page, "tr:has(b.tone-invalid)", "Letter", HOSTILE)
 
 

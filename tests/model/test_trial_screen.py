@@ -1,8 +1,10 @@
 """The result of `lab try` has the screen of a run, and the nodes' roles."""
 
+import json
 from dataclasses import replace
 
 from checkers.programs.result import NOT_TRIED, ProgramFinding
+from checkers.report.first_screen import UNTESTED, WORDS
 from checkers.results.verdict import Severity
 from lab.apps.background.trial import Application, checked_trial
 from lab.cli.screens import trial_screen
@@ -17,6 +19,7 @@ from tests.model.application import GIVES_UP, REPORTS_FAILED_SENDS, TOPIC, Shop
 from tests.model.assessed_programs import PROGRAMS, SOUND
 from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
+from tests.pages import summary_text
 
 SCREEN = Screen(is_terminal=False)
 
@@ -29,13 +32,13 @@ def tried(folder, flaw):
     checked, written = checked_trial(*planned_trial(plan, RunOptions(), application)[:2], application)
     trial = model_trial(Shop(SOUND, flaw=flaw), checked, application, folder, written)[0]
     text = trial_text(trial, SCREEN)
-    assert "\n".join(fault_lines(trial.judged, SCREEN, is_minimal=False)) in text
+    assert "\n".join(fault_lines(trial.judged, SCREEN)) in text
     return trial, " ".join(text.split())
 
 
 def test_a_pass_knows_its_failovers(tmp_path):
     trial, text = tried(tmp_path, "")
-    assert text.startswith(f"valid: all {trial.figures.acknowledged:,} acknowledged keys are in {TOPIC}")
+    assert f" valid: all {trial.figures.acknowledged:,} acknowledged keys are in {TOPIC}" in text
     *of_leaders, of_followers, _cut, _crash = trial.judged.fault_rows
     assert ({bool(row.failover_s) for row in of_leaders}, of_followers.id) == ({True}, "sends-fail")
 
@@ -47,12 +50,23 @@ def test_only_the_findings_count_duplicates(tmp_path, monkeypatch):
 
 def test_a_loss_names_its_keys(tmp_path):
     trial, text = tried(tmp_path, REPORTS_FAILED_SENDS)
-    assert (text.startswith("invalid: "), trial.figures.lost[0] in text) == (True, True)
+    assert (" invalid: " in text, trial.figures.lost[0] in text) == (True, True)
+
+
+def test_screen_and_page_have_the_loss_of_the_json_and_what_to_change(tmp_path):
+    trial, text = tried(tmp_path, REPORTS_FAILED_SENDS)
+    result = json.loads(trial.verdict_json)
+    top = summary_text(trial.report.read_text())
+    assert f"{result['verdict']}: {result['lost']} of {result['acknowledged']} " in text
+    assert f"acknowledged {result['acknowledged']:,} of them lost {result['lost']:,}" in top
+    assert "Wait for the result of each send" in text
+    assert top.index("Wait for the result of each send") < top.index(UNTESTED)
+    assert len(top.split()) <= WORDS
 
 
 def test_a_finding_about_the_programs_is_shown_in_full(tmp_path):
     trial, text = tried(tmp_path, GIVES_UP)
-    assert (text.startswith("unknown: "), trial.findings[0].text in text) == (True, True)
+    assert ("unknown: " in text, trial.findings[0].text in text) == (True, True)
 
 
 def test_only_a_terminal_gets_the_suggested_commands_unmasked(tmp_path):

@@ -216,7 +216,7 @@ CHECKER: Final = Checker(
         "standstill": "stall of a program",
         "weak-acknowledgement": "client setting that risks a loss",
         "restarted": "restart of a program",
-        "not-tried": "mistake that the run could not expose",
+        "not-tried": "case that was not tested; `lab show programs-go-on` names each",
         "unproven": "failed program or unproven step",
     },
 )

@@ -36,7 +36,7 @@ from checkers.history.gaps import gap_around
 from checkers.history.lab_events import STALLED_METRIC
 from checkers.results.fault_row import Proof
 from checkers.results.figure_names import SKIPPED
-from checkers.results.summary import OUTAGES, OUTAGES_WITHOUT_FAULT, RECOVERY_VERSION, Onset, outage_text
+from checkers.results.summary import OUTAGES, OUTAGES_WITHOUT_FAULT, RECOVERY_VERSION, Interval, Onset, outage_text
 from checkers.results.verdict import Anomaly, Findings, Interruption, Record, Severity
 
 NAME: Final = CheckCode.RECOVERY_TIME
@@ -220,21 +220,21 @@ def _why_unproven(facts: Facts, downtime: FaultDowntime, allowed_s: float) -> st
     return "the measurement is too coarse to tell"
 
 
+def leaves_bound_undecided(outage_s: Interval, allowed_s: float) -> bool:
+    """Tell whether an outage without a fault may exceed a bound. It never violates one, since its cause is not known:
+    a server that has just started on a busy machine stops for a while, too."""
+    least_s, most_s = outage_s
+    return least_s > allowed_s or (least_s >= NOTABLE_NS / 1e9 and (most_s is None or most_s > allowed_s))
+
+
 def _report_outages_without_fault(
     facts: Facts, direction: Direction, allowed_s: float | None, findings: Findings
 ) -> None:
-    """Leave a bound undecided if an outage without a fault may be longer. It is no violation, since the cause is not
-    known: a server that has just started on a busy machine stops for a while, too."""
+    """Leave a bound undecided if an outage without a fault may be longer."""
     if allowed_s is None:
         return
-
-    def may_exceed(outage: Outage) -> bool:
-        least_s, most_s = outage.interval
-        return least_s > allowed_s or (least_s >= NOTABLE_NS / 1e9 and (most_s is None or most_s > allowed_s))
-
-    for outage in distinct_outages(
-        one for one in _outages_of_load(facts, direction) if not one.fault and may_exceed(one)
-    ):
+    outages = (one for one in _outages_of_load(facts, direction) if not one.fault)
+    for outage in distinct_outages(one for one in outages if leaves_bound_undecided(one.interval, allowed_s)):
         excess_s = outage.interval[0] - allowed_s
         reason = BoundDoubts(facts).text(*outage.certain, excess_s=excess_s) if excess_s > 0 else ""
         text = (

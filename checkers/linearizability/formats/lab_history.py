@@ -107,13 +107,16 @@ def as_logs(history: History, lines: Sequence[int] | None = None, facts: Facts |
     rows, positions, names = _log(history, facts)
     offsets = rows.offset
     renumbered = {}
+    shifts = {}
     for queue, places in rows_by_queue(rows.queue).items():
         known = positions.get(queue, np.zeros(0, np.int64))
         if len(known) and known[-1] >= len(known):
             placed = places[offsets[places] != NULL]
             offsets[placed] = np.searchsorted(known, offsets[placed])
             renumbered[history.queues[queue]] = _renumbering_text(known, history.meta.words.position)
-    return LabOperations(history, rows, lines or range(1, len(history) + 1), renumbered, names)
+            if known[-1] - known[0] < len(known):
+                shifts[history.queues[queue]] = int(known[0])
+    return LabOperations(history, rows, lines or range(1, len(history) + 1), renumbered, names, shifts)
 
 
 def _renumbering_text(positions: Int, word: str) -> str:
@@ -346,7 +349,8 @@ class LabOperations(LazyOperations):
     """The operations of a history of the lab in the order of their invocations, made when they are accessed.
 
     `renumbered` has a sentence for each queue whose offsets are not its recorded positions. `values` names the
-    values of the rows, if they have more than the history.
+    values of the rows, if they have more than the history. `shifts` has the first position of each renumbered queue
+    without gaps.
     """
 
     def __init__(
@@ -356,7 +360,9 @@ class LabOperations(LazyOperations):
         lines: Sequence[int],
         renumbered: Mapping[str, str] | None = None,
         values: Sequence[str] = (),
+        shifts: Mapping[str, int] | None = None,
     ) -> None:
+        self.shifts = shifts or {}
         self._values = values or history.values
         self.renumbered = renumbered or {}
         self.history = history

@@ -97,7 +97,7 @@ def _allowed(run: RunResult | None) -> list[str]:
     """Return why the verdict of a run ignores the anomalies that make its history invalid; nothing if it does not."""
     if run is None or not run.anomalies or not all(anomaly.is_allowed for anomaly in run.anomalies):
         return []
-    return ["the run's settings allow this, so it does not count against the run's own verdict"]
+    return ["this breaks no promise, so it does not count against the run's own verdict"]
 
 
 def _headline(decision: Decision, example: CounterExample | None, run: RunResult | None) -> str:

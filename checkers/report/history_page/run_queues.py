@@ -70,7 +70,11 @@ def queue_section(facts: Facts) -> QueueSection:
     if reason := why_no_logs(facts.history):
         return QueueSection([], not_judged=reason)
     logs = as_logs(facts.history, facts=facts)
-    queues = [_Queue(name, rows, logs.renumbered.get(name, "")) for name, rows in logs.parts().items() if len(rows)]
+    queues = [
+        _Queue(name, rows, logs.renumbered.get(name, ""), logs.shifts.get(name, 0))
+        for name, rows in logs.parts().items()
+        if len(rows)
+    ]
     ranks = {"invalid": 0, "unknown": 1, "valid": 2}
     queues.sort(key=lambda queue: (ranks[queue.decision.verdict], len(queue.name), queue.name))
     size = OPERATIONS_IN_VIEWS // max(1, min(len(queues), VIEWS_MAX))
@@ -82,13 +86,15 @@ def queue_section(facts: Facts) -> QueueSection:
 
 
 class _Queue:
-    """One queue with its decision. `renumbering` says how its offsets differ from the recorded positions."""
+    """One queue with its decision. `renumbering` says how its offsets differ from the recorded positions. If they
+    differ only by a `shift`, a view has the recorded ones, as the rest of the page does."""
 
-    def __init__(self, name: str, rows: Operations, renumbering: str) -> None:
+    def __init__(self, name: str, rows: Operations, renumbering: str, shift: int) -> None:
         assert rows.b is not None
         self.name = name
         self.rows = rows
         self.renumbering = renumbering
+        self.shift = shift
         self.offsets: Int = rows.b
         self.length = int(rows.b[(rows.b != NULL) & (rows.f != Code.LOG_END)].max(initial=-1)) + 1
         self.decision: Decision = decide(MODEL, self.rows, budget=BUDGET)
@@ -96,14 +102,17 @@ class _Queue:
     def result(self) -> QueueResult:
         """Return the verdict without a view."""
         verdict = self.decision.verdict
-        return QueueResult(self.name, verdict, len(self.rows), HEADLINES[verdict], "; ".join(self.decision.reasons))
+        reasons = "; ".join(self.decision.reasons)
+        sentence = f"{reasons} ({self.renumbering})" if reasons and self.renumbering else reasons
+        return QueueResult(self.name, verdict, len(self.rows), HEADLINES[verdict], sentence)
 
     def with_view(self, facts: Facts, size: int) -> QueueResult:
         """Return the verdict with a view of about `size` operations."""
         count = max(8, size * self.length // len(self.rows))
         first, last = (0, self.length) if len(self.rows) < 1.5 * size else self._offsets_to_show(facts, count)
-        base = first - first % EARLIER_MAX
-        history = History.of(self._operations_at(first, last, base))
+        base = (first + self.shift) // EARLIER_MAX * EARLIER_MAX
+        history = History.of(self._operations_at(first, last, base - self.shift))
+        first, last = first + self.shift, last + self.shift
         if not len(history):
             return self.result()
         options = {"init": [EARLIER] * (first - base), "budget": BUDGET}
@@ -114,13 +123,16 @@ class _Queue:
         scope = f"The view has all {shown:,} operations."
         if shown < len(self.rows):
             scope = f"The view has {shown:,} of {len(self.rows):,} operations: those at offsets {first} to {last}."
-        shift = f" (Add {base:,} to the offsets of the operations.)" if base else ""
-        scope = f"{scope} {self.renumbering}".rstrip() + shift
+        word = facts.history.meta.words.position
+        meaning = "" if word == "offset" else f" An offset is the {word}."
+        meaning = f" {self.renumbering}" if self.renumbering and not self.shift else meaning
+        meaning += f" (Add {base:,} to the offsets of the operations.)" if base else ""
+        scope += meaning
         result = replace(self.result(), scope=scope, data=pack_data(excerpt.data))
         if example is None:
             return result
         picture = example_picture(example, MODEL)
-        sentence = example.finding.sentence + shift
+        sentence = example.finding.sentence + meaning
         return replace(result, headline=example.finding.name, sentence=sentence, example=picture)
 
     def _offsets_to_show(self, facts: Facts, count: int) -> tuple[int, int]:

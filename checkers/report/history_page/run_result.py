@@ -9,8 +9,9 @@ from checkers.counter_examples.counter_example import CounterExample
 from checkers.counter_examples.finding import ExplainedAnomaly
 from checkers.history.builder import load_history
 from checkers.history.columns import History
+from checkers.history.meta import Meta
 from checkers.linearizability.decision import DEFAULT
-from checkers.report.log_result import LogResult, log_result, settings_text
+from checkers.report.log_result import LogResult, log_result
 from checkers.results.call_results import ExampleOperation
 from checkers.results.linearizability_result import Linearizability, LogAnomaly
 from checkers.results.result_warnings import OWN_NODES
@@ -33,7 +34,7 @@ def run_result(checked: CheckedHistory, judge_logs: LogJudge | None) -> RunResul
     """Return what the report says of a run whose file can be read a second time."""
     history = load_history(checked.history.path)
     meta = history.meta
-    system = "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, settings_text(meta))))
+    system = "; ".join(filter(None, (OWN_NODES if meta.system == "python" else meta.system, _settings_text(meta))))
     is_same_question = checked.model_name == "append-log" and checked.options.get("init", DEFAULT) is DEFAULT
     if judge_logs is None or not is_same_question or checked.decision.verdict != "invalid":
         return RunResult(system)
@@ -58,3 +59,10 @@ def _operation(wanted: ExampleOperation, candidates: Sequence[Operation]) -> Ope
     """One call is an operation for each attempt or each returned message. Return the last that fits best."""
     of_call = [op for op in reversed(candidates) if op.invoked_line == wanted.line]
     return max(of_call, key=lambda op: (wanted.message in (op.result or ()), op.outcome == "ok"), default=None)
+
+
+def _settings_text(meta: Meta) -> str:
+    """Return the mode of a run, and the settings that decide what its acknowledgements promise."""
+    settings = meta.settings or {setting.name: setting.value for setting in meta.started.settings}
+    mode = [f"mode {meta.mode}"] if meta.mode else []
+    return ", ".join([*mode, *(f"{name}={value}" for name, value in settings.items())])

@@ -61,12 +61,22 @@ function queueViews() {
 
 // Paper cannot be unfolded, so the further findings of the first screen are opened for it.
 function unfoldForPaper() {
-  addEventListener("beforeprint", () => document.querySelector(".hero details")?.setAttribute("open", ""));
+  addEventListener("beforeprint", () => document.querySelectorAll(".hero details").forEach((folded) => (folded.open = true)));
+}
+
+// Links to the list of all runs, unless the page was forwarded or has left the folder of its run.
+function linkToIndex() {
+  const link = element("all-runs");
+  const isIn = (folder) => location.pathname.endsWith(`/${folder}/report.html`);
+  if (!link.dataset.folder || !(isIn(link.dataset.folder) || isIn("latest"))) return;
+  link.href = isIn("latest") ? "../index.html" : "../../index.html";
+  link.hidden = false;
 }
 
 async function start() {
   copying();
   unfoldForPaper();
+  linkToIndex();
   queueViews();
   const run = readRun(await unpacked(element("run-data").textContent));
   element("live").hidden = false;

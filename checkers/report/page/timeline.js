@@ -97,18 +97,21 @@ class Timeline {
     return { text: "", room: 0, inside: false, before: false };
   }
 
-  // Returns a row for each operation of the counter-example, with its label on the side that has more room.
+  // Returns a row for each operation of the counter-example, with its label on the side that has more room, or
+  // above it if neither has enough.
   example(x, wide) {
     return this.run.example.map(({ text, node, tip, from, to, isImpossible }, number) => {
       const [left, right] = [x(from), Math.max(x(to), x(from) + 5)];
       const isBefore = left > wide - right;
       const call = isImpossible ? `✕ ${text}` : text;
       const withNode = `${call} at ${node}`;
-      const label = make("span.beside", widthOf(withNode, 400) <= Math.max(left, wide - right) ? withNode : call);
-      Object.assign(label.style, isBefore ? { right: `${wide - left + 5}px` } : { left: `${right + 5}px` });
+      const fitting = [withNode, call].find((one) => widthOf(one, 400) + 5 <= Math.max(left, wide - right));
+      const label = make("span.beside", fitting ?? withNode);
+      if (fitting) Object.assign(label.style, isBefore ? { right: `${wide - left + 5}px` } : { left: `${right + 5}px` });
       const bar = this.part("call", "", tip, left, right - left, [from, to]);
       const row = this.row(number ? "" : "example", to < this.view.from || from > this.view.to ? [] : [bar, label]);
       row.classList.add("of-example");
+      row.classList.toggle("stacked", !fitting);
       row.classList.toggle("impossible", isImpossible);
       return row;
     });

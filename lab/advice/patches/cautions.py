@@ -66,5 +66,5 @@ def _broken_promises(before: Audit, after: Audit) -> Iterator[ManualStep]:
     known = {finding.kind for finding in filter(is_broken_promise, before.findings)}
     broken = filter(is_broken_promise, after.findings)
     if kinds := [f"`{finding.kind}`" for finding in broken if finding.kind not in known and not finding.is_error]:
-        text = f"This version may lose messages in spite of these settings. `lab audit` then warns of {listed(kinds)}."
+        text = f"Read what `lab audit` then says about {listed(kinds)}: this version may lose messages all the same."
         yield ManualStep(StepKind.PREREQUISITE, text)

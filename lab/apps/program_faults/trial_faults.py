@@ -217,7 +217,7 @@ class FaultedPrograms:
         state = play.exchange(released, stops=stops, skips=skips)
         for half in state.halves:
             phrase = program_fault_phrase(half.spec)
-            self.show.line(f"{phrase} is healed" if half.is_healing else f"{phrase}: {half.done}")
+            self.show.line(f"{'end of the ' if half.is_healing else ''}{phrase}: {half.done}")
             if not half.is_healing:
                 confirm_repetition(self._progress, half.id)
             if held := self._held.pop(half.id, None):

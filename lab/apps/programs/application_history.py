@@ -62,7 +62,7 @@ def with_other_client(
         settings = of_servers((claims.get(name) or {}).get("settings", {}))
         is_futile = bool(behaviours) and name.startswith("to_copy")
         claims[name] = {"settings": settings} if settings and not is_futile else None
-    promise = f"what an acknowledgement promises depends on the program: it must wait for {guide.waits_for}"
+    promise = f"a message is safe only if your producer waits for {guide.waits_for}"
     settings = of_servers(meta.get("settings") or {})
     return meta | {"claims": claims, "settings": settings, "promise": promise, "programs_wait_for": guide.waits_for}
 

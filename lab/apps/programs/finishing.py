@@ -14,7 +14,7 @@ from checkers.programs.observations import Awaited, Flow, LastKey, Membership, O
 from checkers.programs.standstill import RESUME_MIN_S
 from checkers.text.formatting import many
 from lab.apps.programs.dead_letters import note_dead_letters
-from lab.apps.programs.handling import await_handling, await_shared_keys, await_unknown_groups, ended_wait
+from lab.apps.programs.handling import await_handling, await_shared_keys, await_unknown_groups, ended_wait, waiting_text
 from lab.apps.programs.program import GRACE_S, Program
 from lab.apps.programs.program_cluster import ProgramCluster
 from lab.apps.programs.program_output import Acknowledged
@@ -209,8 +209,7 @@ class _Ending:
         skipped = set(skipped_at_start(unhandled_keys(share.keys, consumers), times_ns, consumers))
         awaited = [key for key in share.keys if key not in skipped]
         if behind := {*unhandled_keys(awaited, consumers), *await_shared_keys(repeated, consumers, 0)}:
-            waiting = f"waiting for {many(len(behind), 'key')} to be handled"
-            self._show.line(f"{waiting}, until none is for up to {handle_s:g} s (--resume-within)")
+            self._show.line(waiting_text(many(len(behind), "key"), handle_s))
             if self._await_remaining_keys(awaited, consumers) or await_shared_keys(repeated, consumers, handle_s):
                 self._cluster.note(ended_wait(Awaited.ALL_KEYS, consumers, handle_s))
         await_handling(skipped, consumers, self._until_first_redelivery_s())
@@ -288,12 +287,12 @@ class _Ending:
         """
         handle_s = self._flow.handle_s
         return_s = min(self._running.return_s, handle_s)
-        missing = await_handling(keys, consumers, return_s, renews=True)
+        missing = await_handling(keys, consumers, return_s, renews=True, show=self._show)
         if not missing or self._messages.last_stored.were_passed(missing, handled_counts(consumers, set(keys))):
             return missing
-        if await_handling(keys, consumers, handle_s - return_s) == missing:
+        if await_handling(keys, consumers, handle_s - return_s, show=self._show) == missing:
             return missing
-        return await_handling(keys, consumers, handle_s, renews=True)
+        return await_handling(keys, consumers, handle_s, renews=True, show=self._show)
 
     def _until_first_redelivery_s(self) -> float:
         """Return how many more seconds to wait for the brokers to redeliver the earliest messages; 0 or less if no wait

@@ -9,19 +9,33 @@ from checkers.programs.handling import handled_counts, keys_handled_too_seldom
 from checkers.programs.keys import is_among
 from checkers.programs.observations import Awaited, Wait, WaitEnd
 from checkers.programs.standstill import interrupted_send, interrupting_fault
+from checkers.text.formatting import many
 from lab.apps.programs.application_report import ApplicationRecording
 from lab.apps.programs.program import Program
+from lab.show import Show
 
 POLL_S: Final = 0.05
 
 
+def waiting_text(keys: str, timeout_s: float) -> str:
+    """Return the line that announces a wait for some ``keys`` whose timeout begins again with each handled one."""
+    return (
+        f"waiting for {keys} to be handled; the lab gives up after {timeout_s:g} s without progress (--resume-within)"
+    )
+
+
 def await_handling(
-    keys: Collection[str], programs: Sequence[Program], timeout_s: float, *, renews: bool = False
+    keys: Collection[str],
+    programs: Sequence[Program],
+    timeout_s: float,
+    *,
+    renews: bool = False,
+    show: Show | None = None,
 ) -> list[str]:
     """Wait until the programs have handled these keys, and return those that they have not.
 
     The wait ends at the timeout, or when all programs have ended. With ``renews`` the timeout begins again whenever one
-    of the keys is handled.
+    of the keys is handled. ``show`` gets the number of missing keys and the time that is left.
     """
     missing = list(keys)
     known = set(keys)
@@ -35,6 +49,10 @@ def await_handling(
             deadline = time.monotonic() + timeout_s
         if not missing or ended or time.monotonic() >= deadline:
             return missing
+        if show is not None:
+            show.progress(
+                f"{many(len(missing), 'key')} not handled yet; waiting {deadline - time.monotonic():.0f} s more"
+            )
         time.sleep(POLL_S)
 
 

@@ -14,7 +14,7 @@ from checkers.programs.observations import ConsumerStop, GroupState, TopicReadin
 from checkers.programs.pending import may_be_pending
 from checkers.programs.stored_keys import StoredKeys
 from lab.apps.programs.dead_letters import note_dead_letters
-from lab.apps.programs.handling import await_handling
+from lab.apps.programs.handling import await_handling, waiting_text
 from lab.apps.programs.messages import READ_S
 from lab.apps.programs.program import Program
 from lab.apps.programs.program_cluster import ProgramCluster
@@ -191,8 +191,9 @@ class Progress:
             if left := self.without_dead_letters(
                 await_handling(awaited, share.consumers, min(TOLD_AFTER_S, timeout_s))
             ):
-                self.show.line(f"waiting for {keys_text(left)} to be handled, until none is for up to {timeout_s:g} s")
-                if left := self.without_dead_letters(await_handling(left, share.consumers, timeout_s, renews=True)):
+                self.show.line(waiting_text(keys_text(left), timeout_s))
+                left = await_handling(left, share.consumers, timeout_s, renews=True, show=self.show)
+                if left := self.without_dead_letters(left):
                     return left
         return []
 

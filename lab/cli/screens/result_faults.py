@@ -5,9 +5,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from checkers.report.terminal import extent_text, is_same_outage, is_unnoticeable, served_until_text
+from checkers.report.terminal import (
+    extent_text,
+    is_same_outage,
+    is_unnoticeable,
+    never_handled_by_fault,
+    served_until_text,
+)
 from checkers.results.fault_row import FaultRow
-from checkers.results.result_warnings import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
 from checkers.results.summary import (
     IDLE_CELL,
@@ -30,34 +35,25 @@ from nemesis.vocabulary import effects_of, is_declared
 
 FAULTS_SHOWN: Final = 10
 TARGETS_NAMED: Final = 3
-"""A shorter time between two successful sends is not shown as downtime if no send failed."""
 
 
-def fault_lines(verdict: Verdict, screen: Screen, *, is_minimal: bool) -> list[str]:
+def fault_lines(verdict: Verdict, screen: Screen) -> list[str]:
     """Render the faults of a verdict with their nodes, their downtime and the messages that they lost. Each further
-    outage has a line of its own, and harmless commands are only counted.
-
-    With `is_minimal`, nodes that need a line of their own are left out.
-    """
+    outage has a line of its own, and harmless commands are only counted."""
     faults = verdict.fault_rows
-    rows = [_fault_line(fault, verdict) for fault in faults if not _is_harmless_command(fault, faults)]
+    unhandled = never_handled_by_fault(verdict)
+    shown = [fault for fault in faults if fault.id in unhandled or not _is_harmless_command(fault, faults)]
+    rows = [_fault_line(fault, verdict, unhandled.get(fault.id, 0)) for fault in shown]
     harmless_count = len(faults) - len(rows)
     rows += [_outage_line(outage, verdict) for outage in further_outages(verdict.outages)]
     rows.sort(key=lambda row: row.begin_s)
-    lines = _fault_table(rows, screen, "lost" if verdict.has_messages else "", is_minimal=is_minimal)
+    lines = _fault_table(rows, screen)
     if harmless_count:
         lines.append(f"{many(harmless_count, 'command')} of an operator began no downtime: lab show")
     return lines
 
 
-def range_legend(verdict: Verdict) -> list[str]:
-    """Return the line that explains a downtime such as "3.4–3.9 s"; none if the table has no such downtime."""
-    outages = (*(fault.rto for fault in verdict.fault_rows), *further_outages(verdict.outages))
-    has_range = any(re.search(r"\d–\d", _recovery_text(outage)[0]) for outage in outages)
-    return ["A range gives the lower and the upper bound of one downtime."] if has_range else []
-
-
-def _fault_table(rows: Sequence[_FaultLine], screen: Screen, lost_heading: str, *, is_minimal: bool) -> list[str]:
+def _fault_table(rows: Sequence[_FaultLine], screen: Screen) -> list[str]:
     """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
 
     The nodes of a fault follow its title, or stand below it if the line would be too long.
@@ -65,6 +61,7 @@ def _fault_table(rows: Sequence[_FaultLine], screen: Screen, lost_heading: str, 
     if not rows:
         return []
     heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
+    lost_heading = "lost" if any(row.cells[-1] for row in rows) else ""
     heading = _FaultLine(("when", "event", "downtime", lost_heading), "", ())
     shown = [heading, *(rows[number] for number in sorted(heaviest))]
     when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
@@ -77,7 +74,7 @@ def _fault_table(rows: Sequence[_FaultLine], screen: Screen, lost_heading: str, 
         when, _, downtime, lost = row.cells
         lost = screen.styled(lost, fg="red") if lines else lost
         lines.append(f"{when:{when_width}}  {title:{title_width}}  {downtime:{downtime_width}}  {lost}".rstrip())
-        further = _further_lines("" if is_minimal else below, row.affected, title_width)
+        further = _further_lines(below, row.affected, title_width)
         lines += [cut(f"{'':{when_width}}  {text}", screen.columns) for text in further]
     lines[0] = screen.styled(lines[0], dim=True)
     if hidden := [row for number, row in enumerate(rows) if number not in heaviest]:
@@ -124,43 +121,34 @@ def _outage_line(outage: Mapping[str, Any], verdict: Verdict) -> _FaultLine:
     faults = verdict.fault_rows
     phrase = next((fault_phrase(fault) for fault in faults if fault.id == outage.get("fault") and len(faults) > 1), "")
     onset = visible(onset_text(onset_of_record(outage), phrase))
-    cells = (f"{begin:.1f}–{end:.1f} s", onset, marked(text, Figure.DOWNTIME, verdict.remarks), "")
+    cells = (f"{begin:.1f}–{end:.1f} s", onset, text, "")
     affected = visible_line(extent_text(outage, verdict.words))
     return _FaultLine(cells, "", (0, False, seconds, -begin), affected, begin, is_fault=False)
 
 
-def _fault_line(fault: FaultRow, verdict: Verdict) -> _FaultLine:
+def _fault_line(fault: FaultRow, verdict: Verdict, unhandled: int) -> _FaultLine:
     begin = fault.injection.begin_s
     end = fault.healing.end_s
     period = f"{begin:.1f}–{end:.1f} s" if fault.is_healed else f"{begin:.1f} s"
     recovery, seconds = _recovery_text(fault.rto)
-    recovery += ", same gap" if seconds and _shares_gap(fault, verdict.fault_rows) else ""
-    recovery = marked(recovery, Figure.DOWNTIME, verdict.remarks) if seconds else recovery
     proven = fault.injection_proof.holds
     # A loss that is not proven to follow from a fault is only attributed to the one that is nearest in time.
     low, high = fault.rpo["rpo_count"] if fault.rpo and fault.rpo.get("proven") else (0, 0)
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
     lost += ", same loss" if high and fault.rpo and fault.rpo.get("shared_with") else ""
+    losses = [lost] * bool(high) + [f"{unhandled:,} never handled"] * bool(unhandled)
     no_loss = NO_RISK_CELL if fault.no_risk else ""
     phrase = fault_phrase(fault)
     title = visible(phrase) + (", outcome unknown" if fault.has_unknown_outcome else "")
     title += " (no effect)" if fault.is_without_effect else ""
-    cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
+    cells = (period, title, recovery if proven else "not proven", ", ".join(losses) or no_loss)
     affected = visible_line(extent_text(fault.rto, verdict.words)) if proven and seconds else ""
     named_node = next(
         (node for node in fault.targets if phrase.endswith(tuple(f"{role} {node}" for role in ROLES_NAMED))), ""
     )
     may_have_ended_run = not verdict and fault.id == verdict.faults[-1]["id"]  # a trial ends at its first loss
-    weight = (high, not proven or may_have_ended_run, seconds, -begin)
+    weight = (high + unhandled, not proven or may_have_ended_run, seconds, -begin)
     return _FaultLine(cells, _targets_text(fault, phrase), weight, affected, begin, named_node=visible(named_node))
-
-
-def _shares_gap(fault: FaultRow, faults: Sequence[FaultRow]) -> bool:
-    """Tell whether a fault's downtime is only a gap between two acknowledgements, which another fault has, too."""
-    rto = fault.rto
-    if not rto or rto["state"] != RecoveryState.NONE_VISIBLE or rto.get("shared_with") or not rto.get("possible"):
-        return False
-    return any(other.id != fault.id and other.rto and other.rto.get("possible") == rto["possible"] for other in faults)
 
 
 def fault_phrase(fault: FaultRow) -> str:
@@ -204,7 +192,7 @@ def _recovery_text(rto: Mapping[str, Any] | None) -> tuple[str, float]:
     if served := served_until_text(rto):
         return served, 0.0
     low, high = time_away(rto)
-    figure = outage_text((low, high), digits=1) + idle_suffix(rto)
+    figure = outage_text((low, high), digits=1).replace("≤", "at most").replace(">", "over") + idle_suffix(rto)
     if is_unnoticeable(rto):
         return "none", 0.0
     if rto["state"] == RecoveryState.NEVER_BACK:

@@ -29,7 +29,7 @@ def limiting_rows(verdict: Verdict) -> Rows:
 
 
 def measured_rows(verdict: Verdict, summary: Summary) -> Rows:
-    """Return the measurements, which a result has if its screen has room for them."""
+    """Return the measurements and the way to repeat the run, which only `lab show` prints."""
     lateness_s = summary.timer_lateness_s
     return {
         "sends": _answers_text(verdict),
@@ -38,12 +38,10 @@ def measured_rows(verdict: Verdict, summary: Summary) -> Rows:
         "timers": f"the latest came {outage_text(lateness_s, digits=1)} after its time" if lateness_s else None,
         "copies": f"{many(summary.second_copies, 'message')} stored more than once" if summary.second_copies else None,
         "latency": _latency_text(verdict),
+        "checks": _checks_text(verdict),
+        "seed": str(summary.seed),
+        "replay": summary.replay,
     }
-
-
-def further_rows(verdict: Verdict, summary: Summary) -> Rows:
-    """Return the rows that only `lab show` prints."""
-    return {"checks": _checks_text(verdict), "seed": str(summary.seed), "replay": summary.replay}
 
 
 def _skipped_text(verdict: Verdict) -> str | None:

@@ -4,6 +4,7 @@ import contextlib
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
+from textwrap import shorten
 from typing import Final, NamedTuple
 
 from checkers.document.blocks import (
@@ -35,15 +36,20 @@ INDEX: Final = "index.html"
 SUITE: Final = "suite.html"
 DRILLS: Final = "drills.html"
 TRIES: Final = 5
+SETTINGS_CHARS: Final = 240
+"""An assessment changes dozens of settings in each run; its report lists them all."""
 HEAD: Final[tuple[str | Column, ...]] = (
     "run, began (UTC)",
     Column("verdict", kind="nowrap"),
     *(Column(name, is_number=True) for name in ("lost", "acknowledged", "longest downtime")),
+    Column("seed", is_number=True),
     Column("changed in its plan", kind="changes small"),
 )
 STYLE: Final = (
     "td:first-child, .changes { overflow-wrap: anywhere; } th:first-child { width: 26%; } th.changes { width: 30%; }"
+    " .counts a { margin-right: 16px; }"
 )
+_FAILED: Final = ("invalid", "unknown")
 TIME: Final = "%Y-%m-%d %H:%M:%S"
 
 
@@ -93,19 +99,31 @@ def _index_document(folder: Path, runs: Sequence[StoredRun], summaries: Sequence
         link = Link(each.title, each.page.relative_to(folder).as_posix())
         name = Paragraph((link, " ", Span(each.changed.strftime(TIME), is_minor=True)))
         entries.append(Group([name, Paragraph(Prose(each.answer))]))
-    title = Title(f"{many(len(runs), 'run')}, the newest first")
-    table = Table.of(HEAD, (_cells(run) for run in runs))
+    by_word = {word: [run for run in runs if run.word == word] for word in (*_FAILED, *(run.word for run in runs))}
+    groups = {word: by_word[word] for word in sorted(by_word, key=lambda word: word == "valid") if by_word[word]}
+    counts = [(Link(f"{len(own):,} {word}", anchor=_anchor(word)), " ") for word, own in groups.items()]
+    tables = [
+        Section(f"{len(own):,} {word}, the newest first", [Table.of(HEAD, map(_cells, own))], anchor=_anchor(word))
+        for word, own in groups.items()
+    ]
     footer = "Renewed with each result, and by `lab runs`. `lab compare A B` tells how two runs differ."
     return [
+        Section("", [Title(many(len(runs), "run")), Paragraph(tuple(counts))] if runs else [], kind="counts"),
         Section("Results of several runs", entries),
-        Section("", [title, table, Paragraph(downtime_footnote(runs), is_minor=True)] if runs else []),
+        *tables,
+        Paragraph(downtime_footnote(runs), is_minor=True),
         Paragraph(Prose(footer), is_minor=True),
     ]
+
+
+def _anchor(word: str) -> str:
+    return word.replace(" ", "-")
 
 
 def _cells(run: StoredRun) -> list[Text]:
     outcome = run.outcome
     name = Link(run.label, f"{run.name}/report.html" if run.reported else "")
+    changed = {key: value for key, value in run.changed.items() if key != "seed"}
     unhandled = f"{outcome.never_handled:,} never handled" if outcome.never_handled else ""
     return [
         Lines([name, Span(run.started.strftime(TIME), is_minor=True)]),
@@ -113,5 +131,6 @@ def _cells(run: StoredRun) -> list[Text]:
         Span(count(outcome.lost), "invalid", is_strong=True) if outcome.lost else count(outcome.lost),
         count(outcome.acknowledged),
         Lines([run.downtime_text, Span(run.down_part, is_minor=True)]),
-        settings_text(run.changed),
+        "" if outcome.seed is None else str(outcome.seed),
+        shorten(settings_text(changed), SETTINGS_CHARS, placeholder=" …"),
     ]

@@ -50,7 +50,7 @@ def guide(
     if sentinels:
         environment |= dict.fromkeys(("SENTINELS", "SPRING_DATA_REDIS_SENTINEL_NODES"), ",".join(sentinels))
         environment |= dict.fromkeys(("SENTINEL_MASTER", "SPRING_DATA_REDIS_SENTINEL_MASTER"), master_name)
-    waits_for = "the answer to each write, and calls WAIT for the replicas as that client does"
+    waits_for = "the answer to each write, and calls WAIT for the replicas as the lab's client does"
     return ProgramGuide(
         environment,
         waits_for,

@@ -82,7 +82,7 @@ def test_only_a_brokers_answer_about_an_offset_tests_freshness(judged, outcome, 
     result = judged(story.drain("a"))
     assert (result.sends, result.reads) == ("yes", reads)
     if reads == "no":
-        assert result.render().endswith("; reads no (1 stale, by up to 2.0 s), which these settings allow")
+        assert result.render().endswith("; reads no (1 stale, by up to 2.0 s), which breaks no promise")
 
 
 @pytest.mark.parametrize(("content", "flaw"), [("a", {"complete": False}), ("a,b", {"rules": {"D4": False}})])
@@ -177,7 +177,7 @@ def test_the_strict_page_of_a_valid_run_gives_one_answer_and_says_why_it_differs
     assert check_model(pytestconfig.rootpath / "tests" / GOLDEN, options, as_json=False)[0] == 1
     first_screen = options.report.read_text().partition("</section>")[0]
     assert "<h1>Not linearizable: " in first_screen
-    assert "settings allow this, so it does not count against the run" in first_screen
+    assert "breaks no promise, so it does not count against the run" in first_screen
 
 
 def test_an_unreadable_message_is_not_taken_for_one_that_nobody_wrote():

@@ -216,8 +216,8 @@ def test_every_outage_is_shown_and_belongs_to_a_fault_before_it(seed: int) -> No
     shown = [re.split(r"\s{2,}", row)[2] for row in screen.splitlines() if re.match(r"[\d.–]+ s  ", row)]
     injected_s = {fault.id: fault.injection.begin_s for fault in verdict.fault_rows}
     for outage in verdict.outages:
-        least_s = f"{outage['rto'][0]:.1f}" if outage["rto"][0] else "≤"
-        assert any(text.removeprefix("> ").startswith(least_s) for text in shown)
+        least_s = f"{outage['rto'][0]:.1f}" if outage["rto"][0] else "at most"
+        assert any(text.removeprefix("over ").startswith(least_s) for text in shown)
         assert outage["fault"] is None or injected_s[outage["fault"]] < outage["certain"][0] + WAIT / 1000
 
 

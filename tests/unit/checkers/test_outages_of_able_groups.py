@@ -79,8 +79,8 @@ def test_the_line_below_a_valid_verdict_names_the_outage_that_was_not_judged(tmp
     judged = verdict_about(tmp_path, "", f"inject starve broker-a-0; {OUTAGE}; heal starve")
     verdict = replace(judged, valid=Validity.VALID, why=("All messages are there.",), told=(), sentences=())
     (warning,) = (warning for warning in verdict.remarks if warning.kind is WarningKind.UNOWED_OUTAGE)
-    below = next(line for line in result_text(verdict, None).splitlines()[:4] if line.startswith("Sends"))
-    assert warning.text.startswith(below)
+    below = result_text(verdict, None).partition("valid: ")[2].splitlines()[1:3]
+    assert any(line and warning.text.startswith(line) for line in below)
 
 
 @pytest.mark.parametrize(("are_repeated", "result"), [(True, "unknown"), (False, "valid")])

@@ -54,7 +54,7 @@ def test_rto_s_is_the_outage_before_the_first_fault(refusing, affected):
 
 def test_the_terminal_the_report_and_a_suite_show_the_outage_of_one_queue():
     verdict = judged(QUEUES[1:])
-    _heading, outage, extent, fault = fault_lines(verdict, Screen(columns=200), is_minimal=False)
+    _heading, outage, extent, fault = fault_lines(verdict, Screen(columns=200))
     assert re.split(r"\s{2,}", outage) == ["4.0–17.8 s", "no fault", "13.8–14.2 s"]
     assert (extent.strip(), "kill" in fault) == ("some sends", True)
     assert [round(band.span[0]) for band in outage_bands(verdict)] == [4, 24]

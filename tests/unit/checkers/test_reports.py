@@ -75,7 +75,7 @@ def test_the_page_is_self_contained_and_complete(tmp_path: Path) -> None:
 
 
 def test_the_first_screen_tells_one_story_and_folds_the_rest() -> None:
-    why = ("2 messages are lost.", "They were sent at 3 s.", "Their disk is gone.", "a-check: 5 × odd", "word " * 100)
+    why = ("2 messages are lost.", "They were sent at 3 s.", "Their disk is gone.", "a-check: 5 × odd", "word " * 150)
     screen = first_screen(Summary("invalid", passed=False, why=why, lost=2))
     assert screen.first == why[0]
     assert screen.next == ("They were sent at 3 s. Their disk is gone.", "a-check: 5 × odd")
@@ -88,7 +88,7 @@ def test_the_cause_of_a_loss_is_never_folded() -> None:
     kinds = (SentenceKind.RESULT, SentenceKind.LOSS, SentenceKind.LOSS, SentenceKind.SHARED_CAUSE, SentenceKind.WINDOW)
     sentences = tuple(Sentence(kind, f"{number} {'word ' * 60}") for number, kind in enumerate(kinds))
     screen = first_screen(Summary("invalid", passed=False, why=texts_of(sentences), sentences=sentences, lost=2))
-    assert (screen.next, screen.more) == (texts_of(sentences[1:4]), texts_of(sentences[4:]))
+    assert ((*screen.next, *screen.later), screen.more) == (texts_of(sentences[1:4]), texts_of(sentences[4:]))
 
 
 def test_the_page_says_what_was_changed_and_names_terms_as_nodes_do() -> None:

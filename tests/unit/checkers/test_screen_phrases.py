@@ -52,7 +52,7 @@ def test_each_anomaly_of_a_log_has_a_phrase():
         (Linearizability(NO, NO, (LogAnomaly(SENDS, LOST, 1403),), 1), "no; 1,403 acknowledged sends were lost"),
         (
             Linearizability(YES, NO, (LogAnomaly(READS, STALE, 1, is_allowed=True, stale_s=2),), 1),
-            "only the sends; 1 read was stale by up to 2.0 s, which is no error with these settings",
+            "only the sends; 1 read was stale by up to 2.0 s, which breaks no promise",
         ),
         (Linearizability(empty_reads=1, not_read_back=3), "unknown; the final read did not reach 3 messages"),
     ],

@@ -105,7 +105,7 @@ def test_a_setting_of_the_users_servers_is_advised_as_the_line_to_add(tmp_path):
 
 def test_what_only_the_file_says_is_shown_as_a_claim(tmp_path):
     verdict, page = stored(PartitionedStory(group={"copies": 3}).load(1), tmp_path / "run")
-    for text in (result_text(verdict, None), render_text(verdict), page):
+    for text in (result_text(verdict, None, verbose=True), render_text(verdict), page):
         assert "replication, fsync and leaders of Kafka 4.1.0 are taken from mine.py, not verified" in text
     assert "mine.py claims that an acknowledgement means 3 copies" in page
     assert "promise, as mine.py claims" in page

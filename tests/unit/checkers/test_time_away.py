@@ -62,7 +62,7 @@ def test_an_outage_after_the_healing_is_on_the_screen_and_on_the_page():
     history = load_history(Path(__file__).parent / "recorded" / "outage-after-healing.jsonl.zst")
     verdict = judge(history, only=["C14"])
     assert [(one["fault"], one["began_after"]) for one in verdict.outages] == [("f1", "injection"), ("f1", "healing")]
-    row = fault_lines(verdict, Screen(columns=200), is_minimal=False)[-1]
+    row = fault_lines(verdict, Screen(columns=200))[-1]
     assert re.split(r"\s{2,}", row) == ["38.3–43.4 s", "after the healing", "5.1–5.5 s"]
     for text in (render_text(verdict), render_html(verdict, history)):
         assert "after the healing" in text

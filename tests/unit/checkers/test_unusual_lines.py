@@ -20,7 +20,7 @@ from checkers.report.terminal import render_text
 from checkers.results.reasons import Sentence, SentenceKind
 from checkers.text.formatting import between
 from lab.batch.real_search.examined_run import kinds_before_load, log_kinds
-from lab.cli.screens.result_screen import ROWS, Screen, render_screen
+from lab.cli.screens.result_screen import Screen, render_screen
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import decode_outcome
 from tests.unit.checkers.raft import A, RaftStory
@@ -135,7 +135,7 @@ def test_a_recognized_defect_is_named_and_its_lines_come_first_on_one_screen(tmp
     summary = replace(verdict.summary, why=(*verdict.summary.why, *(f"Reason {n}." for n in range(30))))
     screen = render_screen(verdict, summary, Screen()).splitlines()
     assert screen[screen.index("It is lost-tail.") + 1] == f"  {MASTER} at 60 s, 1 × INFO the proof"
-    assert len(screen) < ROWS
+    assert len(screen) < 24
 
 
 def test_a_defect_settles_only_the_loss_that_it_matches(monkeypatch):

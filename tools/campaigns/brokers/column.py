@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Final
 
 import msgspec
 
@@ -105,6 +106,10 @@ def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
     return {row.event: _cell(row) for row in rows if row.policy.is_applicable and not row.policy.is_skipped}
 
 
+MARKS: Final = {"valid": "✓", "unpromised": "~", "stopped": "!", "unknown": "?", "untried": "–", "invalid": "✗"}
+"""Markdown has no colours, so a mark stands before each result."""
+
+
 def _cell(row: Row) -> Cell:
     shown = phrases.shown_row(row)
     *_, producers_down, consumers_down = shown.figures
@@ -113,7 +118,7 @@ def _cell(row: Row) -> Cell:
     return Cell(
         row.title,
         row_result(row),
-        shown.headline,
+        f"{MARKS[shown.tone]} {shown.headline}",
         row.measured.lost or 0,
         producers_down,
         consumers_down,

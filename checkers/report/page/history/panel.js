@@ -38,7 +38,7 @@ function whyNotPlaced(history, key, order, i) {
   if (history.outcome[i] === 2) return "It had no answer, so it may take effect at any later time or never. This order does without it.";
   const blocking = key.operations.find((other) => history.outcome[other] === 0 && history.end[other] < history.call[i] && order.stepOf(other) === undefined && !key.exempt.has(other));
   if (blocking === undefined) return "This order ends without it.";
-  return `It cannot come next: ${history.label[blocking]} of process ${history.processes[history.process[blocking]]} returned before it was called, and is not in the order.`;
+  return `It cannot come next: it began after ${history.label[blocking]} of process ${history.processes[history.process[blocking]]} had returned, and that operation is not in the order.`;
 }
 
 function operationFacts(history, i) {

@@ -10,7 +10,7 @@ import msgspec
 
 from checkers.document.markdown import to_markdown
 from checkers.safe_files import replace_file
-from lab.advice.assessment.rendering.document import assessment_document
+from lab.advice.assessment.rendering.document import assessment_document, brief_document
 from lab.advice.assessment.rendering.first_screen import verdict_sentence
 from lab.advice.assessment.rendering.phrases import page_title
 from lab.advice.assessment.rendering.privacy import redact
@@ -26,7 +26,7 @@ __all__ = ["PAGE", "render_html", "render_markdown", "render_row", "render_text"
 def write_page(assessment: Assessment, path: Path) -> Path:
     """Write an assessment as an HTML page to `path`, and return `path`.
 
-    Beside it go the same as Markdown, and a file with the verdict that `lab runs` lists.
+    Beside it go its short form as Markdown, and a file with the verdict that `lab runs` lists.
     """
     headline = Headline(assessment.verdict, verdict_sentence(assessment))
     with deferred_write_error():
@@ -37,8 +37,8 @@ def write_page(assessment: Assessment, path: Path) -> Path:
 
 
 def render_markdown(assessment: Assessment) -> str:
-    """Return the assessment as a Markdown document that links to no file."""
-    return to_markdown(assessment_document(redact(assessment))) + "\n"
+    """Return the summary, the advice and the events as a Markdown document that links to no file."""
+    return to_markdown(brief_document(redact(assessment))) + "\n"
 
 
 def render_html(assessment: Assessment) -> bytes:

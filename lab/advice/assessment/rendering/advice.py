@@ -1,6 +1,8 @@
 """The advice of an assessment as blocks, in full and in brief, and the instructions for applying a patch."""
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final
 
 from checkers.declarations.remedy import ChangeKind
 from checkers.document.blocks import (
@@ -20,8 +22,12 @@ from lab.advice.assessment.conclusions.advice import advice_steps
 from lab.advice.assessment.rendering import differences, phrases, steps, tradeoffs
 from lab.advice.assessment.rendering.risk_change_cost import three_lines
 from lab.advice.assessment.result import AdviceStep, Assessment, Candidate, Change
+from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.events.added_defects import defects_phrase
 from lab.advice.patches.patch import Patch
+
+NEEDED: Final = "needed"
+"""The kind of the folded sections that a reader needs to choose a cluster or to apply the advice."""
 
 
 def advice_blocks(assessment: Assessment, candidate: Candidate) -> Iterator[Block]:
@@ -41,13 +47,15 @@ def advice_blocks(assessment: Assessment, candidate: Candidate) -> Iterator[Bloc
 def brief_advice_blocks(candidate: Candidate) -> Iterator[Block]:
     """Yield each step of the advice with how to apply it, and with the remarks that the summary lacks.
 
-    A step with a patch lists what to do by hand, and then how to apply the patch. Any other shows its settings.
+    A step with a patch lists how to apply it, without the calls in the application: the summary names their settings.
+    Any other step shows its settings.
     """
     if not (advice := advice_steps(candidate)):
         return
     for step in advice:
         if step.patch is not None and (step.patch.path or step.patch.steps):
-            how = [*(Diff(change.edit, is_prose=True) for change in step.changes), _instructions(step.patch)]
+            patch = _without_application(step.patch) if differences.application_changes(step) else step.patch
+            how = [*(Diff(change.edit, is_prose=True) for change in step.changes), _instructions(patch)]
         else:
             how = [*_change_blocks(step)]
         remarks = prose_items([*steps.brief_step_texts(candidate, step), _defects_text(step)], "*")
@@ -57,7 +65,13 @@ def brief_advice_blocks(candidate: Candidate) -> Iterator[Block]:
 
 def patch_section(patch: Patch) -> Section:
     """Return the title of a patch with the instructions for applying it."""
-    return Section(patch.title, [_instructions(patch)], is_folded=True)
+    return Section(patch.title, [_instructions(patch)], is_folded=True, kind=NEEDED)
+
+
+def _without_application(patch: Patch) -> Patch:
+    """Return a patch with one step in place of all those in the application."""
+    others = [step for step in patch.steps if step.kind is not StepKind.APPLICATION]
+    return replace(patch, steps=(*others, ManualStep(StepKind.APPLICATION, "Change the application as the page says.")))
 
 
 def _instructions(patch: Patch) -> Block:
@@ -72,7 +86,7 @@ def _step_section(candidate: Candidate, step: AdviceStep) -> Section:
     changes = Table.of(("change", "now", "where", "the vendor's view"), map(_change_cells, step.changes), is_wide=True)
     effects: list[Block] = [
         Paragraph(Prose(effect)),
-        Section("Its costs and limits in detail", [remarks], is_folded=True),
+        Section("Its costs and limits in detail", [remarks], is_folded=True, kind=NEEDED),
         Section("Its changes in detail", [changes], is_folded=True),
     ]
     halves = Group([Group([*_change_blocks(step)]), Group(effects, kind="effect")], kind="beside-each-other")

@@ -39,11 +39,11 @@ def comparison_lists(assessment: Assessment) -> dict[str, list[str]]:
     return {heading: points for heading, points in lists.items() if points}
 
 
-def mode_choices(assessment: Assessment, *, is_brief: bool = False) -> dict[str, str]:
+def mode_choices(assessment: Assessment) -> dict[str, str]:
     """Return the lab's general recommendation of a mode (a topology, such as "dledger") for each tested system that has
     several. Each is a question with its answer."""
     choices = (candidate.mode_choice for candidate in assessment.candidates)
-    return {choice.question: choice.brief_answer if is_brief else choice.answer for choice in choices if choice}
+    return {choice.question: choice.answer for choice in choices if choice}
 
 
 def _recommendation_texts(first: Candidate, others: Sequence[Candidate]) -> Iterator[str]:

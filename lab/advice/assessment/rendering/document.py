@@ -1,6 +1,7 @@
-"""All of an assessment as one document, which is its page, its Markdown and the screen of --verbose."""
+"""An assessment as one document: a summary, the advice and the events, and below them all else, folded."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from checkers.document.blocks import (
@@ -24,45 +25,87 @@ from checkers.document.blocks import (
 )
 from checkers.text.formatting import many, sentence
 from lab.advice.assessment.conclusions.advice import advice_steps
-from lab.advice.assessment.rendering import first_screen, phrases, programs, summary, tradeoffs
-from lab.advice.assessment.rendering.advice import advice_blocks
+from lab.advice.assessment.rendering import first_screen, phrases, programs, run_warnings, summary, tradeoffs
+from lab.advice.assessment.rendering.advice import NEEDED, advice_blocks
 from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists, mode_choices
 from lab.advice.assessment.rendering.differences import differing_settings
 from lab.advice.assessment.rendering.drawings import cluster_figure, timeline_legend
 from lab.advice.assessment.rendering.event_tables import compared_event_blocks, event_blocks, program_blocks
 from lab.advice.assessment.rendering.known_losses import known_loss_sections
-from lab.advice.assessment.rendering.risk_change_cost import three_lines
+from lab.advice.assessment.rendering.risk_change_cost import LABELS, Line, short_lines
 from lab.advice.assessment.result import Assessment, Candidate
+from lab.stages.results.assessments import PAGE
 from lab.version import VERSION
 
+SUMMARY_WORDS: Final = 150
+"""For the top of the page, with one cluster. Each further one gets as many."""
+LINK_WORDS: Final = 5
 DIFFERENCES_SHOWN: Final = 8
 _LEVEL_TONES: Final[Mapping[str, Tone]] = {"error": "invalid", "warning": "unknown"}
 
 
 def assessment_document(assessment: Assessment) -> list[Block]:
     """Return the document for readers who begin at the top: the summary, the results, and then their background."""
-    above, below = first_screen.split_cautions(assessment)
-    footer = (
-        f"Made by brokerlab {VERSION} with ",
-        Code(assessment.command or "lab assess"),
-        ". This page stands by itself; only its commands need the folder of the assessment.",
-    )
-    return [
-        _opening(assessment, above, len(below)),
-        *result_sections(assessment, with_choice=True),
-        Section("Notes", _cautions(below), anchor="conditions"),
-        *background_sections(assessment),
-        Paragraph(footer, is_minor=True),
-    ]
+    footer = ". This page stands by itself; only its commands need the folder of the assessment."
+    return [*_foreground(assessment), Section("", [*background_sections(assessment)]), _footer(assessment, footer)]
 
 
-def summary_facts(assessment: Assessment, candidate: Candidate) -> Block:
+def brief_document(assessment: Assessment) -> list[Block]:
+    """Return the document without what a page folds, for a format that cannot fold."""
+    footer = f". The page {PAGE} adds the evidence, the assumptions, the audit and the known defects."
+    return [*_without_folded(_foreground(assessment)), _footer(assessment, footer)]
+
+
+def summary_facts(assessment: Assessment, candidate: Candidate, lines: Sequence[Line]) -> Block:
     """Return the lines "Risk", "Change" and "Cost" of a cluster, below its name if there are several clusters."""
     facts: list[tuple[str, Text]] = [
-        (line.label, (Span(Prose(line.answer), is_strong=True), " ", Prose(line.rest)))
-        for line in three_lines(assessment, candidate)
+        (line.label, (Span(Prose(line.answer), is_strong=True), " ", Prose(line.rest))) for line in lines
     ]
     return _named(assessment, candidate, [Facts(facts, first_screen.candidate_tone(assessment, candidate))])
+
+
+def _foreground(assessment: Assessment) -> list[Block]:
+    """Return the summary, the results, and the notes without which these could mislead."""
+    above, below = first_screen.split_cautions(assessment)
+    texts = (first_screen.verdict_sentence(assessment), phrases.subject_phrase(assessment.candidates), *LABELS, *above)
+    words = SUMMARY_WORDS - LINK_WORDS - len(" ".join(texts).split())
+    summaries = []
+    further: list[str] = []
+    for candidate in assessment.candidates:
+        lines, left_out = short_lines(assessment, candidate, words)
+        summaries.append(summary_facts(assessment, candidate, lines))
+        prefix = f"{candidate.name}: " if len(assessment.candidates) > 1 else ""
+        further += (prefix + rest for rest in left_out)
+    notes = [*further, *below, *run_warnings.machine_warnings(assessment)]
+    return [
+        _opening(assessment, summaries, above, len(notes)),
+        *result_sections(assessment, with_choice=True),
+        Section("Notes", _cautions(notes), anchor="conditions"),
+    ]
+
+
+def _footer(assessment: Assessment, ending: str) -> Paragraph:
+    command = Code(assessment.command or "lab assess")
+    return Paragraph((f"Made by brokerlab {VERSION} with ", command, ending), is_minor=True)
+
+
+def _without_folded(blocks: Iterable[Block]) -> Iterator[Block]:
+    """Yield what a page shows without a click, and the folded parts that are `NEEDED`."""
+    for block in blocks:
+        match block:
+            case Section(is_folded=True, tone="valid"):  # its title sums up the events that have passed
+                is_empty = not any(isinstance(inner, Table) and inner.rows for inner in block.blocks)
+                yield Paragraph("" if is_empty else block.title)
+            case Section(is_folded=True) if block.kind != NEEDED:
+                pass
+            case Section() | Group():
+                yield replace(block, blocks=[*_without_folded(block.blocks)])
+            case Details():
+                yield Paragraph("" if isinstance(block.summary, Span) and block.summary.is_minor else block.summary)
+            case Table():
+                yield replace(block, rows=[replace(row, below=[*_without_folded(row.below)]) for row in block.rows])
+            case _:
+                yield block
 
 
 def result_sections(assessment: Assessment, *, with_choice: bool) -> Iterator[Section]:
@@ -86,29 +129,32 @@ def result_sections(assessment: Assessment, *, with_choice: bool) -> Iterator[Se
 def background_sections(assessment: Assessment) -> Iterator[Section]:
     """Yield what lies behind the results: the choice of a mode, the settings, the audit, the limits and the method."""
     for question, answer in mode_choices(assessment).items():
-        yield Section(question, [Paragraph(Prose(answer))])
-    yield Section("Settings that decide", _for_each_cluster(assessment, _setting_blocks), anchor="settings")
-    if first_screen.audit_counts(assessment):
+        yield Section(question, [Paragraph(Prose(answer))], is_folded=True)
+    settings = _for_each_cluster(assessment, _setting_blocks)
+    yield Section("Settings that decide", settings, is_folded=True, anchor="settings")
+    if counts := first_screen.audit_counts(assessment):
         findings = _for_each_cluster(assessment, _finding_blocks)
-        yield Section("Audit of the settings (not measured)", findings, anchor="audit")
-    method = [Paragraph(Prose(text), is_minor=True) for text in (phrases.method_text(assessment), phrases.LEGEND)]
-    limits = [*_limit_sections(assessment), *_known_loss_sections(assessment)]
-    yield Section("", [*limits, Section("Method", method, is_folded=True)])
+        yield Section(f"Audit of the settings (not measured): {counts}", findings, is_folded=True, anchor="audit")
+    yield from _limit_sections(assessment)
+    yield from _known_loss_sections(assessment)
+    plain_load = "" if summary.has_special_workload(assessment) else summary.workload_text(assessment)
+    texts = (phrases.method_text(assessment), plain_load, phrases.LEGEND)
+    yield Section("Method", [Paragraph(Prose(text), is_minor=True) for text in texts], is_folded=True)
 
 
-def _opening(assessment: Assessment, cautions: Sequence[str], further_cautions: int) -> Section:
-    """Return the first screen of the page: the verdict, the summary of each cluster and the most important cautions."""
+def _opening(assessment: Assessment, summaries: Sequence[Block], cautions: Sequence[str], notes: int) -> Section:
+    """Return the top of the page: the verdict, what was tested, the summary of each cluster, and the `cautions`."""
     candidates = assessment.candidates
     tone = first_screen.headline_tone(assessment)
     links = [Link("All events", anchor="events")]
-    if counts := first_screen.audit_counts(assessment):
-        links.append(Link(f"Audit: {counts}", anchor="audit"))
-    if further_cautions:
-        links.append(Link(many(further_cautions, "further note" if cautions else "note"), anchor="conditions"))
+    if first_screen.audit_counts(assessment):
+        links.append(Link("Audit", anchor="audit"))
+    if notes:
+        links.append(Link(many(notes, "note"), anchor="conditions"))
     text: list[Block] = [
         Title(first_screen.verdict_sentence(assessment)),
         Group([Paragraph(Span(phrases.subject_phrase(candidates), tone, is_strong=True))], kind="subject"),
-        *(summary_facts(assessment, candidate) for candidate in candidates),
+        *summaries,
         *_cautions(cautions),
         Paragraph(tuple(links)),
     ]
@@ -139,11 +185,11 @@ def _comparison_blocks(assessment: Assessment, *, with_choice: bool) -> Iterator
     yield Paragraph(sentence(summary.headline(assessment)))
     for title, texts in comparison_lists(assessment).items():
         if title != CHOICE or with_choice:
-            yield Section(title, [prose_items(texts)], is_folded=title != CHOICE)
+            yield Section(title, [prose_items(texts)], is_folded=title != CHOICE, kind=NEEDED)
     if lines := tradeoffs.tradeoff_lines(candidates):
         table = Table.of(tradeoffs.column_names(candidates), lines, is_wide=True, kind="columns")
         method = Paragraph(tradeoffs.latency_method_text(candidates), is_minor=True)
-        yield Section(tradeoffs.TITLE, [table, method], is_folded=True)
+        yield Section(tradeoffs.TITLE, [table, method], is_folded=True, kind=NEEDED)
 
 
 def _differing_blocks(candidates: Sequence[Candidate]) -> Iterator[Block]:

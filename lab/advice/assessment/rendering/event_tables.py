@@ -65,7 +65,7 @@ def program_blocks(candidate: Candidate, *, is_brief: bool = False) -> Iterator[
 
 
 def _passed_section(rows: Sequence[Row], table: Table) -> Section:
-    return Section(f"{phrases.MARKS['valid']} {folding.passed_text(rows)}", [table], is_folded=True, tone="valid")
+    return Section(folding.passed_text(rows), [table], is_folded=True, tone="valid")
 
 
 def _events_table(candidate: Candidate, rows: Sequence[Row]) -> Table:

@@ -13,8 +13,6 @@ from lab.advice.assessment.program_result import ProgramResult
 from lab.advice.assessment.rendering import summary
 from lab.advice.assessment.result import VALID, Assessment, Candidate, Row
 
-WORDS_ABOVE_ADVICE: Final = 34
-"""For the sentence and the cautions, so that the first change is still on the first screen of a page."""
 _TONES: Final[dict[RiskLevel, Tone]] = {
     RiskLevel.FAILS: "invalid",
     RiskLevel.STOPS: "stopped",
@@ -72,10 +70,11 @@ def _loss_extent_phrase(candidates: Sequence[Candidate]) -> str:
 
 
 def cautions(assessment: Assessment) -> list[str]:
-    """Return the notes that a reader needs beside the table of events: those about each cluster, the workload, and
-    whether the assessment was interrupted or has only some of the events."""
-    limits = (summary.workload_text(assessment), summary.incompleteness_text(assessment))
-    return [*_labelled_cautions(assessment).values(), *filter(None, limits)]
+    """Return the notes that a reader needs beside the table of events: those about each cluster, a special workload,
+    and an interruption."""
+    workload = summary.workload_text(assessment) if summary.has_special_workload(assessment) else ""
+    interruption = "The assessment was interrupted; the same command continues it." * assessment.is_interrupted
+    return [*_labelled_cautions(assessment).values(), *filter(None, (workload, interruption))]
 
 
 def _labelled_cautions(assessment: Assessment) -> dict[str, str]:
@@ -111,24 +110,13 @@ def _candidate_cautions(candidate: Candidate) -> list[str]:
 
 
 def split_cautions(assessment: Assessment) -> tuple[list[str], list[str]]:
-    """Return the notes without which the results could mislead, in two lists: those for the top of the page, and those
-    that go below the table.
-
-    The top has the notes about the tested topic, and as many others as fit into `WORDS_ABOVE_ADVICE`, so that the
-    advice stays on the first screen.
-    """
+    """Return the notes without which the results could mislead, in two lists. The top of the page says which topic was
+    tested, and names the first problem that the runs cannot show. The others go below the table."""
     topic_lines = {line for candidate in assessment.candidates for line in candidate.configuration.topic_lines}
     about_topics = [shown for text, shown in _labelled_cautions(assessment).items() if text in topic_lines]
-    words_left = WORDS_ABOVE_ADVICE - len(verdict_sentence(assessment).split()) - len(" ".join(about_topics).split())
-    above = []
-    below = [text for text in cautions(assessment) if text not in about_topics]
-    while below and len(below[0].split()) <= words_left:
-        words_left -= len(below[0].split())
-        above.append(below.pop(0))
-    if not above:  # there is always room for the name of what the runs cannot show
-        findings = [finding for candidate in assessment.candidates for finding in findings_beyond_runs(candidate)]
-        above = [f"Audit: {finding.problem}." for finding in findings[:1]]
-    return [*about_topics, *above], below
+    findings = [finding for candidate in assessment.candidates for finding in findings_beyond_runs(candidate)]
+    above = [*about_topics, *(f"Audit: {finding.problem}." for finding in findings[:1])]
+    return above, [text for text in cautions(assessment) if text not in about_topics]
 
 
 def audit_counts(assessment: Assessment) -> str:

@@ -67,16 +67,14 @@ def _has_duplicates(row: Row) -> bool:
     return bool(row.measured.second_copies or row.measured.redelivered)
 
 
-def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_unfold: bool = True) -> Folded:
+def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = ()) -> Folded:
     """Return the results of a cluster's events in three parts: those to show, those that have passed and are summed up
     in one line, and those that do not apply.
 
-    An event is shown if it has not passed with the advice (`advised_rows`). One with duplicates is shown, too, unless
-    the reader gets their number elsewhere, as by expanding the summary line (`can_unfold`).
+    An event is shown if it has not passed with the advice (`advised_rows`).
     """
     ordered = worst_first(rows)
     visible = _events_not_passed(advised_rows)
-    visible |= {row.event for row in rows if _has_duplicates(row) and not can_unfold}
     passed = [row for row in ordered if has_passed(row) and row.event not in visible]
     passed = passed if len(passed) >= FEWEST_FOLDED else []
     shown = [row for row in ordered if row.policy.is_applicable and row not in passed]

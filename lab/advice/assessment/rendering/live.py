@@ -11,12 +11,13 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
+from checkers.document.blocks import Tone
 from checkers.document.terminal import screen_width
 from checkers.text.escaping import visible_line
 from checkers.text.tables import render_fitted
 from checkers.text.wrapping import wrap
 from lab.advice.assessment.progress import Progress, RowProgress, Stage
-from lab.advice.assessment.rendering.phrases import MARKS
+from lab.advice.assessment.rendering.phrases import shown_row
 from lab.advice.assessment.rendering.screen import render_row
 from lab.advice.assessment.rendering.screen_table import HEAD, row_cells
 from lab.advice.assessment.rendering.steps import LABELS
@@ -24,12 +25,7 @@ from lab.show import can_redraw
 from nodes.terminal import unprotected
 
 QUIET_S: Final = 30.0  # without a terminal, the time left is printed at least so often
-COLOURS: Final = {
-    MARKS["valid"]: "green",
-    MARKS["invalid"]: "bold red",
-    MARKS["unknown"]: "yellow",
-    MARKS["stopped"]: "yellow",
-}
+COLOURS: Final[dict[Tone, str]] = {"valid": "green", "invalid": "bold red", "unknown": "yellow", "stopped": "yellow"}
 
 
 class LiveTable:
@@ -67,8 +63,8 @@ class LiveTable:
             self._print_ended_rows(progress)
         if self._live is not None:
             text = Text("\n".join(progress_lines(progress, screen_width(self._console.width), self._console.height)))
-            for mark, colour in COLOURS.items():
-                text.highlight_regex(rf"[{mark}]( \S+)+", colour)
+            for shown in (shown_row(entry.row) for entry in progress.rows if entry.row is not None):
+                text.highlight_words([shown.headline], COLOURS.get(shown.tone, ""))
             self._live.start()
             self._live.update(text, refresh=True)
         elif time.monotonic() - self._printed_at >= QUIET_S:

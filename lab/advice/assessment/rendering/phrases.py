@@ -24,9 +24,6 @@ from lab.advice.assessment.result import (
 from lab.advice.findings.forecast import SERVICE_TEXT, Forecast
 from lab.stages.results.formatting import NOTHING, cell, count
 
-MARKS: Final[dict[Tone, str]] = {
-    "valid": "✓", "unpromised": "~", "stopped": "!", "unknown": "?", "untried": "–", "invalid": "✗",
-}  # fmt: skip
 RESULTS: Final[dict[Result, tuple[Tone, str]]] = {
     Result.LOSS: ("invalid", "loses messages"),
     Result.NO_START: ("invalid", "does not start"),
@@ -74,10 +71,9 @@ class ShownRow:
 
     @property
     def headline(self) -> str:
-        """The result, with the number of lost messages if there are any. The mark of its colour is in front, for
-        readers who see no colours, and "(accepted)" follows if --accept excuses it."""
+        """The result, with the number of lost messages if there are any, and "(accepted)" if --accept excuses it."""
         result = f"loses {self.figures[0]}" if self.row.measured.lost else self.result
-        return f"{MARKS[self.tone]} {result}{' (accepted)' if self.row.policy.is_accepted else ''}"
+        return f"{result}{' (accepted)' if self.row.policy.is_accepted else ''}"
 
     @property
     def other_figures(self) -> tuple[str, ...]:
@@ -234,11 +230,11 @@ def system_phrase(candidate: Candidate) -> str:
 
 
 def subject_phrase(candidates: Sequence[Candidate]) -> str:
-    """Return in a few words what was assessed: "conf: Kafka 4.1.0"."""
+    """Return in a few words what was assessed: "conf: Kafka 4.1.0, 3 brokers"."""
     if len(candidates) > 1:
         return f"{len(candidates)} clusters side by side"
     (only,) = candidates
-    system = ", ".join(filter(None, (f"{only.title} {only.version}".strip(), only.mode)))
+    system = system_phrase(only)
     return system if only.name == only.system else f"{only.name}: {system}"
 
 
@@ -329,11 +325,11 @@ def differences_from_files(candidate: Candidate) -> dict[str, Sequence[str]]:
     return {title: lines for title, lines in lists.items() if lines}
 
 
-def events_phrase(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "") -> str:
+def events_phrase(rows: Sequence[Row], detail: Callable[[Row], str] = lambda _: "", most: int = NAMED) -> str:
     """Return events as part of a sentence: "when the leader is killed, when all nodes lose power and in 3 more events".
-    Each event that is named is followed by its `detail`."""
-    named = rows if len(rows) <= NAMED else rows[: NAMED - 1]
-    more = [f"in {len(rows) - len(named)} more events"] if len(named) < len(rows) else []
+    At most `most` events are named, each followed by its `detail`."""
+    named = rows if len(rows) <= most else rows[: max(1, most - 1)]
+    more = [f"in {many(len(rows) - len(named), 'more event')}"] if len(named) < len(rows) else []
     return listed([*(when_clause(row) + detail(row) for row in named), *more])
 
 

@@ -9,7 +9,7 @@ from checkers.text.formatting import listed, many
 from lab.advice.assessment.conclusions.programs import ProgramTable, program_table
 from lab.advice.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow
 from lab.advice.assessment.rendering.downtimes import WITHOUT_FAULTS
-from lab.advice.assessment.rendering.phrases import MARKS, events_phrase, shown_row, when_clause
+from lab.advice.assessment.rendering.phrases import events_phrase, shown_row, when_clause
 from lab.advice.assessment.result import Candidate, Row
 from lab.stages.results.formatting import NOTHING, cell, count
 
@@ -41,15 +41,15 @@ class ShownPrograms:
 
 
 def result_label(programs: ProgramRow) -> str:
-    """Return the result of an event for the user's programs in a few words: its mark, the number of lost messages, and
-    the programs that never resumed."""
-    tone, text = _RESULTS[programs.result]
+    """Return the result of an event for the user's programs in a few words: the number of lost messages, and the
+    programs that never resumed."""
+    _, text = _RESULTS[programs.result]
     if programs.lost:
         text += f" {count(programs.lost)} of {count(programs.acknowledged)}"
     if programs.stuck:
         stuck = f"{listed(programs.stuck)} never {'resumes' if len(programs.stuck) == 1 else 'resume'}"
         text = f"{text}; {stuck}" if programs.lost else stuck
-    return f"{MARKS[tone]} {text}{' (accepted)' if programs.is_accepted else ''}"
+    return f"{text}{' (accepted)' if programs.is_accepted else ''}"
 
 
 def programs_line(programs: ProgramRow) -> str:

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from checkers.declarations.remedy import ChangeKind
 from checkers.text.formatting import capitalized, joined, listed, many, sentence
 from lab.advice.assessment.conclusions.advice import AdviceState, advice_state
 from lab.advice.assessment.conclusions.downtime import Stop, longest_wait, summarize_downtime
@@ -23,8 +22,9 @@ from lab.advice.assessment.conclusions.tradeoff import (
     main_steps,
 )
 from lab.advice.assessment.rendering import programs, steps, summary
+from lab.advice.assessment.rendering.differences import application_changes, cluster_changes
 from lab.advice.assessment.rendering.downtimes import wait_text
-from lab.advice.assessment.rendering.phrases import NAMED, events_phrase, when_clause
+from lab.advice.assessment.rendering.phrases import NAMED, events_phrase
 from lab.advice.assessment.result import (
     CONSUMERS,
     NOT_TRIED,
@@ -70,33 +70,72 @@ class Line:
 
 
 def three_lines(assessment: Assessment, candidate: Candidate) -> list[Line]:
-    """Return the summary of one cluster: the lines "Risk" (what can be lost or stopped), "Change" (what to do about it)
-    and "Cost" (what that costs)."""
+    """Return the summary of one cluster: the lines "Risk" (what can be lost or stopped), "Change" (what to do about it,
+    and whether that was tested) and "Cost" (what that costs)."""
+    return _lines(_sentences(assessment, candidate, NAMED)[0])
+
+
+def short_lines(assessment: Assessment, candidate: Candidate, words: int) -> tuple[list[Line], list[str]]:
+    """Return the three lines in at most so many `words`, and for each the rest for which it has no room.
+
+    If the whole is too long, each sentence names only its worst event. The longest line then gives up its last
+    sentences, but never its first, the results with the advice, or what was not tried.
+    """
+    parts, needed = _sentences(assessment, candidate, NAMED)
+    if sum(map(_word_count, parts)) > words:
+        parts, needed = _sentences(assessment, candidate, 1)
+    whole = [[*part] for part in parts]
+    while sum(map(_word_count, parts)) > words:
+        if not (spare := [(part, text) for part in parts for text in reversed(part[1:]) if text not in needed]):
+            break
+        part, text = max(spare, key=lambda pair: _word_count(pair[0]))
+        part.remove(text)
+    rests = (" ".join(text for text in texts if text not in part) for texts, part in zip(whole, parts, strict=True))
+    return _lines(parts), [f"{label}: {rest}" for label, rest in zip(LABELS, rests, strict=True) if rest]
+
+
+def _word_count(texts: Sequence[str]) -> int:
+    return sum(len(text.split()) for text in texts)
+
+
+def _lines(parts: Sequence[Sequence[str]]) -> list[Line]:
+    return [Line(label, first, " ".join(further)) for label, (first, *further) in zip(LABELS, parts, strict=True)]
+
+
+def _sentences(assessment: Assessment, candidate: Candidate, named: int) -> tuple[list[list[str]], list[str]]:
+    """Return the sentences of each line, the gravest first, and those that no summary may lack. A sentence has the
+    titles of at most `named` events."""
     risks = candidate_risks(candidate, assessment.omitted_events)
-    risk = programs.add_program_risks(candidate, [*_loss_texts(risks), *_downtime_texts(risks)])
-    risk += _uncertainty_texts(assessment, candidate, risks)
+    stops = [sentence(f"{_brief_events_phrase(rows, named)}, {_STOPS[stop]}") for stop, rows in risks.stops.items()]
+    gaps = [*_gap_texts(assessment, candidate, risks)]
+    needed = [*stops[:1], *gaps]
+    risk = programs.add_program_risks(candidate, [*_loss_texts(risks, named), *stops, *_downtime_texts(risks)])
+    risk += [*_uncertainty_texts(candidate, risks), *gaps]
+    if candidate.configuration.conditions or candidate.topic_choice:
+        risk.append("See the notes for the conditions of this result.")
     if advice := main_steps(candidate):
-        benefits = _benefit_texts(advice_benefit(candidate), advice)
-        change = [_advice_sentence(advice), *benefits, *_known_loss_texts(candidate)]
-        cost = [*_cost_texts(advice_cost(candidate, advice))]
+        benefit = advice_benefit(candidate)
+        tested = [*_tested_texts(benefit, advice, named)]
+        needed += tested
+        change = [_advice_sentence(advice), *tested, *_benefit_limit_texts(benefit, named)]
+        change += _known_loss_texts(candidate)
+        cost = [*_cost_texts(advice_cost(candidate, advice), advice, named)]
     else:
         state = advice_state(candidate, is_interrupted=assessment.is_interrupted)
         risk += _known_loss_texts(candidate)
         change = [_what_to_do_if_no_advice(assessment, candidate, risks, state)]
         is_free = state is AdviceState.NOT_NEEDED and risks.level is RiskLevel.SAFE
         cost = ["Nothing, since nothing changes." if is_free else "Not measured, since no change was confirmed."]
-    change = programs.add_program_changes(candidate, change, has_advice=bool(advice))
-    lines = zip(LABELS, (risk, change, cost), strict=True)
-    return [Line(label, first, " ".join(further)) for label, (first, *further) in lines]
+    return [risk, programs.add_program_changes(candidate, change, has_advice=bool(advice)), cost], needed
 
 
-def _loss_texts(risks: Risks) -> Iterator[str]:
+def _loss_texts(risks: Risks, named: int) -> Iterator[str]:
     """Yield at least one sentence about the messages that a cluster lost or put at risk, and about its other
     failures."""
     table = risks.table
     if table.losing:
         largest_first = sorted(table.losing, key=lambda row: -(row.measured.lost or 0))
-        yield f"Acknowledged messages are lost {events_phrase(largest_first, _loss_detail)}."
+        yield f"Acknowledged messages are lost {events_phrase(largest_first, _loss_detail, named)}."
         if other_failures := sentence(summary.failures_without_loss(table)):
             yield other_failures
     else:
@@ -110,10 +149,9 @@ def _loss_texts(risks: Risks) -> Iterator[str]:
 
 
 def _downtime_texts(risks: Risks) -> Iterator[str]:
-    """Yield sentences about the events in which the service stopped or was down for too long. If it always resumed by
+    """Yield sentences about the events in which the service was down for too long. If it always resumed by
     itself, yield the longest wait of the clients."""
     table = risks.table
-    yield from (sentence(f"{_brief_events_phrase(rows)}, {_STOPS[stop]}") for stop, rows in risks.stops.items())
     if table.too_slow:
         yield f"The downtime exceeds your limit {events_phrase(table.too_slow)}."
     is_endless = any(summarize_downtime(table.rows, who).endless for who in (PRODUCERS, CONSUMERS))
@@ -138,9 +176,9 @@ def _is_safe_only_by_procedure(row: Row) -> bool:
     return row.verdict == VALID and row.without_procedure is not None and row.without_procedure.verdict == NOT_TRIED
 
 
-def _brief_events_phrase(rows: Sequence[Row]) -> str:
+def _brief_events_phrase(rows: Sequence[Row], named: int) -> str:
     """Return events as part of a sentence that names at most two of them, since the table has them all."""
-    return events_phrase(rows) if len(rows) <= 2 else f"{when_clause(rows[0])} and in {len(rows) - 1} more events"
+    return events_phrase(rows, most=min(named, 2))
 
 
 def _loss_detail(row: Row) -> str:
@@ -160,9 +198,9 @@ def _loss_detail(row: Row) -> str:
     return f" ({'; '.join(details)})"
 
 
-def _uncertainty_texts(assessment: Assessment, candidate: Candidate, risks: Risks) -> Iterator[str]:
+def _uncertainty_texts(candidate: Candidate, risks: Risks) -> Iterator[str]:
     """Yield a sentence for each reason not to take a cluster for safe where it lost nothing: luck, findings of the
-    audit, a risky upgrade, missing results, and the conditions of the test."""
+    audit, and a risky upgrade."""
     table = risks.table
     if table.failures and (lucky := len(table.lucky) - len(table.at_risk)):
         yield f"{many(lucky, 'further event')} lost nothing, but without a guarantee."
@@ -174,6 +212,10 @@ def _uncertainty_texts(assessment: Assessment, candidate: Candidate, risks: Risk
     if losses_added_by_upgrade(candidate):
         yield f"The upgrade to {candidate.upgrade_to} adds a known loss."
 
+
+def _gap_texts(assessment: Assessment, candidate: Candidate, risks: Risks) -> Iterator[str]:
+    """Yield sentences about the events without a result, and about a simulation."""
+    table = risks.table
     gaps = []
     if risks.untried:
         gaps.append(f"{many(risks.untried, 'event was', 'events were')} not tried")
@@ -186,8 +228,6 @@ def _uncertainty_texts(assessment: Assessment, candidate: Candidate, risks: Risk
 
     if candidate.configuration.tables.get("simulated"):
         yield "All runs were simulated."
-    if candidate.configuration.conditions or candidate.topic_choice:
-        yield "See the notes for the conditions of this result."
 
 
 def _known_loss_texts(candidate: Candidate) -> Iterator[str]:
@@ -215,53 +255,60 @@ def _advice_sentence(advice: Sequence[AdviceStep]) -> str:
 
 
 def _step_phrase(step: AdviceStep) -> str:
-    """Return the changes in a step of the advice as part of a sentence. If there are many, those of the clients are
-    only counted."""
-    client_changes = [change for change in step.changes if change.kind is ChangeKind.APPLICATION]
-    if len(step.changes) < NAMED or len(client_changes) < 2:
-        return steps.changes_text(step.changes)
-    cluster_phrases = [steps.changes_text([change]) for change in step.changes if change not in client_changes]
-    return listed([*cluster_phrases, f"{len(client_changes)} settings in the application"])
+    """Return every change in a step of the advice as part of a sentence, those of the application last."""
+    of_cluster = steps.changes_text(cluster_changes(step))
+    of_clients = listed(f"`{str(change).removeprefix('client.')}`" for change in application_changes(step))
+    if of_cluster and of_clients:
+        return f"{of_cluster}, and in the application {of_clients}"
+    return of_cluster or f"{of_clients} in the application"
 
 
-def _benefit_texts(benefit: Benefit, advice: Sequence[AdviceStep]) -> Iterator[str]:
-    """Yield sentences about what the runs with the advice have shown: which events it cures, which still fail or stop,
-    and which are untested."""
+def _tested_texts(benefit: Benefit, advice: Sequence[AdviceStep], named: int) -> Iterator[str]:
+    """Yield whether the advice was tested, which losses it has avoided, and which it has not."""
     if all(not step.rows for step in advice):
         yield "No run has confirmed that."
         return
     if benefit.cured:
         is_complete = not (benefit.still_failing or benefit.unavoidable or benefit.unconfirmed)
         events = "that event" if len(benefit.cured) == 1 else "those events"
-        where = f"in {events}" if is_complete else events_phrase(benefit.cured)
-        yield f"With that, nothing was lost {where}."
+        where = f"in {events}" if is_complete else events_phrase(benefit.cured, most=named)
+        yield f"In a test with that, nothing was lost {where}."
     clauses = {
-        "With that, the service goes on": benefit.resuming,
-        "It only reduces the risk": benefit.unpromised,
         "With that, the cluster still fails": benefit.still_failing,
         "No known setting helps": benefit.unavoidable,
         "It is not confirmed": benefit.unconfirmed,
-        "The stop remains": benefit.still_stopping,
+        "With that, the service goes on": benefit.resuming,
     }
-    yield from (f"{clause} {_brief_events_phrase(rows)}." for clause, rows in clauses.items() if rows)
+    yield from (f"{clause} {_brief_events_phrase(rows, named)}." for clause, rows in clauses.items() if rows)
+
+
+def _benefit_limit_texts(benefit: Benefit, named: int) -> Iterator[str]:
+    """Yield the events in which the advice guarantees nothing, does not end a stop, or was not run."""
+    clauses = {"It only reduces the risk": benefit.unpromised, "The stop remains": benefit.still_stopping}
+    yield from (f"{clause} {_brief_events_phrase(rows, named)}." for clause, rows in clauses.items() if rows)
     if benefit.not_repeated:
         yield f"{many(benefit.not_repeated, 'other event is', 'other events are')} untested with it."
 
 
-def _cost_texts(cost: Cost) -> Iterator[str]:
+def _cost_texts(cost: Cost, advice: Sequence[AdviceStep], named: int) -> Iterator[str]:
     """Yield a sentence for each cost of the advice, the gravest first. There is always one about the latency."""
     if cost.stops_without_replica:
         yield "Sends stop while one replica is down."
-    yield from (sentence(f"{_brief_events_phrase(rows)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
-    yield from (sentence(f"{_brief_events_phrase(rows)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items())
-    yield from map(steps.expected_cost_text, cost.expected)
+    yield from (sentence(f"{_brief_events_phrase(rows, named)}, {_WORSE[kind]}") for kind, rows in cost.worse.items())
+    yield from (
+        sentence(f"{_brief_events_phrase(rows, named)}, {_STOPS[stop]}") for stop, rows in cost.new_stops.items()
+    )
     if cost.duplicates:
         yield steps.duplicates_text(cost.duplicates)
+    if is_slower := cost.latency is not None and cost.latency.finding == "slower":
+        yield _latency_text(cost.latency)
+    yield from map(steps.expected_cost_text, cost.expected)
     if cost.topology:
         yield f"The cluster needs {steps.changes_text(cost.topology)}."
-    if cost.changes_application:
+    if cost.changes_application and not any(map(application_changes, advice)):
         yield "The application must change."
-    yield _latency_text(cost.latency)
+    if not is_slower:
+        yield _latency_text(cost.latency)
 
 
 def _latency_text(figure: Difference | None) -> str:

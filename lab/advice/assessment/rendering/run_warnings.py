@@ -10,11 +10,12 @@ TITLE: Final = "Remarks on the runs"
 
 def warning_lines(assessment: Assessment) -> list[str]:
     """Return each further warning once, after its events unless it concerns all."""
-    return assessment_footnotes(assessment, _is_stated).lines(None)
+    of_machine = machine_warnings(assessment)
+    return [line for line in assessment_footnotes(assessment, _is_stated).lines(None) if line not in of_machine]
 
 
 def machine_warnings(assessment: Assessment) -> list[str]:
-    """Return those of the lines that tell of a stalled or overloaded machine, which a brief screen needs, too."""
+    """Return the warnings about a stalled or overloaded machine, which stand among the notes."""
 
     def is_omitted(candidate: Candidate, row: Row, warning: ResultWarning) -> bool:
         return warning.kind is not WarningKind.MACHINE or _is_stated(candidate, row, warning)

@@ -1,23 +1,23 @@
-"""Renders an assessment for a terminal. The three lines and the page's path come last, to stay visible."""
+"""Renders an assessment for a terminal. What is the same for every cluster of a system is left to the page."""
 
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from checkers.document.blocks import Block, Command, Details, Group, Paragraph, Section, Table, prose_items
+from checkers.document.blocks import Block, Command, Group, Paragraph, Section, Table, prose_items
 from checkers.document.terminal import screen_width, to_terminal
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.advice.assessment.conclusions.table import row_result
 from lab.advice.assessment.rendering import first_screen, phrases, programs, run_warnings, summary
 from lab.advice.assessment.rendering.advice import brief_advice_blocks
-from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists, mode_choices
+from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists
 from lab.advice.assessment.rendering.differences import differing_settings
 from lab.advice.assessment.rendering.document import background_sections, result_sections, summary_facts
 from lab.advice.assessment.rendering.event_tables import program_blocks
-from lab.advice.assessment.rendering.screen_table import events_table
+from lab.advice.assessment.rendering.risk_change_cost import three_lines
+from lab.advice.assessment.rendering.screen_table import cause_texts, events_table
 from lab.advice.assessment.result import Assessment, Candidate, Row
-from lab.advice.events.known_defects import defects_sentence
 
 FILES_NAMED: Final = 6
 
@@ -31,43 +31,34 @@ def render_row(row: Row) -> str:
 
 
 def render_text(assessment: Assessment, width: int | None = None, *, verbose: bool = True) -> str:
-    """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths. The summary and the
-    verdict come last, so that they stay visible. With `verbose`, all sections of the page come first."""
-    page = Command(str(_relative_path(assessment.page)) if assessment.page else "", "page")
-    warnings = [] if verbose else run_warnings.machine_warnings(assessment)
-    blocks = [
-        *(_verbose_blocks(assessment) if verbose else _brief_blocks(assessment)),
-        Section("Note", [prose_items([*first_screen.cautions(assessment), *warnings])]),
-        *(summary_facts(assessment, candidate) for candidate in assessment.candidates),
-        Section(CHOICE, [prose_items(comparison_lists(assessment).get(CHOICE, ()))]),
-        Group([Paragraph(summary.verdict_text(assessment)), page]),
-    ]
-    return to_terminal(blocks, screen_width(width))
-
-
-def _brief_blocks(assessment: Assessment) -> Iterator[Block]:
-    """Yield what the clusters differ in, and for each its advice, its events, its known defects and its programs."""
+    """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths: the table, the
+    answer, each cause once, and how to apply the advice. With `verbose`, all sections of the page come first."""
+    sections = [*background_sections(assessment), *result_sections(assessment, with_choice=False)] if verbose else []
     candidates = assessment.candidates
-    if len(candidates) > 1:
+    blocks: list[Block] = [
+        *sections,
+        *_tables(assessment, verbose=verbose),
+        Paragraph(summary.verdict_text(assessment)),
+        *(summary_facts(assessment, candidate, three_lines(assessment, candidate)) for candidate in candidates),
+        Section(CHOICE, [prose_items(comparison_lists(assessment).get(CHOICE, ()))]),
+    ]
+    for candidate in () if verbose else candidates:
+        of_cluster = f" in {candidate.name}" if len(candidates) > 1 else ""
+        blocks.append(Section(f"Causes{of_cluster}", [prose_items(cause_texts(candidate), "")]))
+        blocks.append(Section(f"What to change{of_cluster}", [*brief_advice_blocks(candidate)]))
+    notes = prose_items([*first_screen.cautions(assessment), *run_warnings.machine_warnings(assessment)])
+    page = Command(str(_relative_path(assessment.page)) if assessment.page else "", "page")
+    return to_terminal([*blocks, Section("Note", [notes]), page], screen_width(width))
+
+
+def _tables(assessment: Assessment, *, verbose: bool) -> Iterator[Block]:
+    """Yield what the clusters differ in, and for each the table of its events and that of its programs."""
+    candidates = assessment.candidates
+    if len(candidates) > 1 and not verbose:
         yield Table.of(("what differs", *(candidate.name for candidate in candidates)), differing_settings(candidates))
-    for question, answer in mode_choices(assessment, is_brief=True).items():
-        yield Details(question, [Paragraph(answer)])
     for candidate in candidates:
-        yield _heading(candidate)
-        yield Section("What to change", [*brief_advice_blocks(candidate)])
-        defects = [exposure.loss for exposure in candidate.known_defects]
-        table = events_table(candidate.rows, candidate.configuration.settings, folds=True, defects=defects)
-        yield Group([table, Paragraph(defects_sentence(candidate.known_defects))])
-        yield Section(programs.TITLE, [*program_blocks(candidate, is_brief=True)])
-
-
-def _verbose_blocks(assessment: Assessment) -> Iterator[Block]:
-    """Yield the sections of the page, the background first, and then the short table of each cluster's events."""
-    yield from background_sections(assessment)
-    yield from result_sections(assessment, with_choice=False)
-    for candidate in assessment.candidates:
-        yield _heading(candidate)
-        yield events_table(candidate.rows, candidate.configuration.settings, folds=False)
+        yield Group([_heading(candidate), events_table(candidate.rows, folds=not verbose)])
+        yield Section(programs.TITLE, [] if verbose else [*program_blocks(candidate, is_brief=True)])
 
 
 def _heading(candidate: Candidate) -> Paragraph:

@@ -1,81 +1,28 @@
-"""The short table of events, which fits a terminal of 80 columns."""
+"""The short table of events, which fits a terminal of 80 columns, and the causes of its results."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.document.blocks import Group, Items, Paragraph, Table, TableRow
+from checkers.document.blocks import Group, Items, Table
 from checkers.text.formatting import listed
 from lab.advice.assessment.rendering import phrases
 from lab.advice.assessment.rendering.causes import cause_line
-from lab.advice.assessment.rendering.downtimes import (
-    longest_recovery_text,
-    recovery_texts,
-    samples_legend,
-    samples_text,
-)
 from lab.advice.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Row
-from lab.plan.settings.sentences import ShownSetting
-from lab.stages.results.formatting import NOTHING, cell
-from lab.systems.interface.known_losses import KnownLoss
+from lab.advice.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Candidate, Row
+from lab.stages.results.formatting import cell
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")
-UNTIL_HEALED: Final = "*"
-ONE_GROUP: Final = "†"
-MOST_REPEATED: Final = 3
-"""If more events than this have duplicates, or a recovery time, a folded table has one line for all of them."""
 
 
-def events_table(
-    rows: Sequence[Row],
-    settings: Sequence[ShownSetting] = (),
-    *,
-    folds: bool,
-    defects: Sequence[KnownLoss] = (),
-) -> Group:
-    """Return the table of events for a terminal. Below each event stand the cause of its failure, the
-    measurements of its downtime, and its duplicates. A cause may name the `settings` and known `defects`.
+def events_table(rows: Sequence[Row], *, folds: bool) -> Group:
+    """Return the table of events for a terminal, and below it what its downtimes include and omit.
 
-    With `folds`, the events that have passed or do not apply are only named below the table.
+    With `folds`, the events that have passed or do not apply are only named.
     """
-    duplicating = [row for row in rows if phrases.duplicates_text(row)]
-    recovering = [row for row in rows if recovery_texts(row)]
-    sums_duplicates = folds and len(duplicating) > MOST_REPEATED
-    sums_recoveries = folds and len(recovering) > MOST_REPEATED
-    if folds:
-        parts = folded_rows(rows, can_unfold=sums_duplicates)
-    else:
-        parts = Folded(worst_first(rows), passed=[], inapplicable=[])
-
-    table_rows = []
-    for row in parts.shown:
-        cause = cause_line(row, settings, defects) if _is_failure(row) else ""
-        recoveries = [] if sums_recoveries else recovery_texts(row)
-        duplicates = "" if sums_duplicates else phrases.duplicates_text(row)
-        warnings = [Paragraph(text) for text in (cause, *recoveries, samples_text(row), duplicates)]
-        table_rows.append(TableRow((row.event, *row_cells(row)), warnings))
-
-    below = [
-        *_footnotes(parts.shown),
-        *_further_outage_texts(rows),
-        longest_recovery_text(recovering) if sums_recoveries else "",
-        _total_duplicates_text(duplicating) if sums_duplicates else "",
-        *(f"{', '.join(events)}: {warning}" for warning, events in _events_by_warning(parts.shown, settings).items()),
-        *(f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure),
-        *_folded_texts(parts),
-        samples_legend(rows),
-    ]
-    return Group([Table.of(HEAD, table_rows), Items(below, bullet="")])
-
-
-def _total_duplicates_text(rows: Sequence[Row]) -> str:
-    """Return a sentence with the sums of the duplicates in these events."""
-    totals = {
-        "stored twice": sum(row.measured.second_copies or 0 for row in rows),
-        "delivered again": sum(row.measured.redelivered or 0 for row in rows),
-    }
-    figures = ", ".join(f"{total:,} {kind}" for kind, total in totals.items() if total)
-    return f"Duplicates in {len(rows)} events: {figures}."
+    parts = folded_rows(rows) if folds else Folded(worst_first(rows), passed=[], inapplicable=[])
+    table = Table.of(HEAD, [(row.event, *row_cells(row)) for row in parts.shown])
+    below = [*_folded_texts(parts), *_downtime_texts(parts.shown), *_further_outage_texts(rows)]
+    return Group([table, Items(below, bullet="")])
 
 
 def row_cells(row: Row) -> tuple[str, str, str]:
@@ -83,36 +30,31 @@ def row_cells(row: Row) -> tuple[str, str, str]:
     return phrases.shown_row(row).headline, _downtime_cell(row, PRODUCERS), _downtime_cell(row, CONSUMERS)
 
 
+def cause_texts(candidate: Candidate) -> list[str]:
+    """Return each reason why events have failed or have no result once, after the names of these events."""
+    defects = [exposure.loss for exposure in candidate.known_defects]
+    events_by_cause: dict[str, list[str]] = {}
+    for row in worst_first(candidate.rows):
+        if row.policy.is_applicable and (row.reason or phrases.shown_row(row).tone == "invalid"):
+            events_by_cause.setdefault(cause_line(row, candidate.configuration.settings, defects), []).append(row.event)
+        if row.without_procedure:
+            events_by_cause.setdefault(row.without_procedure.text, []).append(row.event)
+    return [f"{', '.join(events)}: {cause}" for cause, events in events_by_cause.items() if cause]
+
+
 def _downtime_cell(row: Row, who: str) -> str:
-    """Return the downtime of the producers or the consumers (`who`) for a table, with the marks of its footnotes."""
+    """Return the downtime of the producers or the consumers (`who`) in words and figures."""
     if (interval := row.measured.down_s(who)) is None:
-        return NOTHING
-    marks = UNTIL_HEALED if who in row.measured.waited_for_healing else ""
-    marks += ONE_GROUP if who == PRODUCERS and row.measured.groups_down else ""
-    return f"{cell(interval, ' s')} {marks}".strip()
+        return "not measured" if row.verdict != NOT_TRIED else ""
+    return cell(interval, " s").replace("≤", "up to").replace(">", "over")
 
 
-def _is_failure(row: Row) -> bool:
-    """Return whether an event is shown as a failure, in red."""
-    return phrases.shown_row(row).tone == "invalid"
-
-
-def _events_by_warning(rows: Sequence[Row], settings: Sequence[ShownSetting]) -> dict[str, list[str]]:
-    """Return the names of the events without a result, by the sentence that says why. That is often the same for many,
-    so it stands once below the table."""
-    events: dict[str, list[str]] = {}
-    for row in rows:
-        if row.policy.is_applicable and row.reason and not _is_failure(row):
-            events.setdefault(cause_line(row, settings), []).append(row.event)
-    return events
-
-
-def _footnotes(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield the explanation of each mark that the downtimes of these events have."""
-    if any(row.measured.waited_for_healing for row in rows):
-        yield f"{UNTIL_HEALED} includes the time until the lab ended the fault"
-    if any(row.measured.groups_down for row in rows):
-        yield f"{ONE_GROUP} one group was down, and another went on acknowledging"
+def _downtime_texts(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the events whose downtime depends on the lab, or is not that of the whole cluster."""
+    if waiting := listed(row.event for row in rows if row.measured.waited_for_healing):
+        yield f"In {waiting}, the downtime includes the time until the lab ended the fault."
+    if partial := listed(row.event for row in rows if row.measured.groups_down):
+        yield f"In {partial}, one group was down, and another went on acknowledging."
 
 
 def _further_outage_texts(rows: Sequence[Row]) -> Iterator[str]:
@@ -128,7 +70,6 @@ def _folded_texts(parts: Folded) -> Iterator[str]:
     """Yield the lines that stand for the events which the table omits: those that have passed, and those that the
     cluster cannot have."""
     if parts.passed:
-        events = ", ".join(row.event for row in parts.passed)
-        yield f"{phrases.MARKS['valid']} {passed_text(parts.passed)} (--verbose shows them): {events}"
+        yield f"{passed_text(parts.passed)}: {', '.join(row.event for row in parts.passed)}"
     if parts.inapplicable:
-        yield f"{phrases.MARKS['untried']} This cluster cannot have {listed(row.event for row in parts.inapplicable)}."
+        yield f"This cluster cannot have {listed(row.event for row in parts.inapplicable)}."

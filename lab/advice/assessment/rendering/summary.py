@@ -196,21 +196,24 @@ def condition_texts(candidate: Candidate) -> list[str]:
     return lines
 
 
-def incompleteness_text(assessment: Assessment) -> str:
-    """Return sentences if the assessment was interrupted or has only some of the events."""
-    sentences = ["The assessment was interrupted; the same command continues it."] if assessment.is_interrupted else []
-    if omitted := assessment.omitted_events:
-        others = f"{many(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
-        sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages:")
-        sentences.append(f"{', '.join(omitted)}.")
-    return " ".join(sentences)
+def omitted_events_text(assessment: Assessment) -> str:
+    """Return a sentence that lists the events which --only has left out; empty without any."""
+    if not (omitted := assessment.omitted_events):
+        return ""
+    others = f"{many(len(omitted), 'other')} {'was' if len(omitted) == 1 else 'were'}"
+    return f"The events were picked with --only; {others} not tried, and may lose messages: {', '.join(omitted)}."
+
+
+def has_special_workload(assessment: Assessment) -> bool:
+    """Tell whether the load had other messages than the plain ones of most assessments."""
+    return bool(assessment.workload) and not workload_named(assessment.workload).is_plain
 
 
 def workload_text(assessment: Assessment) -> str:
     """Return one line about the kind of messages to which the results apply."""
     if not assessment.workload:
         return ""
-    if workload_named(assessment.workload).is_plain:
+    if not has_special_workload(assessment):
         return "Only plain messages were sent; --workload tries other kinds."
     return f"Only the workload {assessment.workload} was run."
 
@@ -228,7 +231,7 @@ def closing_lists(assessment: Assessment) -> dict[str, list[str]]:
         run_warnings.TITLE: run_warnings.warning_lines(assessment),
         "Known losses without a remedy, from other tests of the lab": unavoidable_loss_texts(assessment),
         "Reproduced by the lab for this release and topology": defect_texts(assessment),
-        untried.TITLE: [*untried.UNTRIED],
+        untried.TITLE: [*filter(None, (omitted_events_text(assessment), *untried.UNTRIED))],
     }
     return {title: texts for title, texts in lists.items() if texts}
 

@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
+from checkers.checks.service.recovery_time import leaves_bound_undecided
 from checkers.results.summary import Interval, outage_text
 from lab.advice.assessment.result import CONSUMERS, VALID, Row
 from lab.advice.assessment.trials.operator_steps import has_waited_for_promotion
@@ -15,12 +16,12 @@ def apply_downtime_limit(event: Event, row: Row, faults: Mapping[str, ObservedFa
 
     A stall that is certainly too long sets `exceeds_downtime`. One that may be too long makes a valid result unknown,
     and so does one that exceeds the limit only by the time for which a node waited for a CPU or the machine stalled.
-    So does one that lasted until the lab promoted a follower, since a human operator may take any time.
+    So does one that lasted until the lab promoted a follower, since a human operator may take any time. An outage
+    without a fault is judged as in `lab run`.
     """
     stalls = [
         interval for interval in (row.measured.producers_down_s, _consumers_stall(event, row)) if interval is not None
     ]
-    stalls += row.measured.unrelated_down_s
     if any(lower - row.measured.processor_wait_s - row.measured.machine_stalled_s > allowed_s for lower, _ in stalls):
         return replace(row, judgement=replace(row.judgement, exceeds_downtime=True))
     if row.measured.stalls:
@@ -31,6 +32,15 @@ def apply_downtime_limit(event: Event, row: Row, faults: Mapping[str, ObservedFa
         )
     if row.verdict != VALID:
         return row
+    for outage in row.measured.unrelated_down_s:
+        is_unexplained_gap = not outage[0] and (
+            outage[1] is None or outage[1] > allowed_s
+        )  # nothing was measured in it
+        if is_unexplained_gap or leaves_bound_undecided(outage, allowed_s):
+            return row.undecided_by_downtime(
+                f"Clients stalled for {outage_text(outage, 1)}, but no fault is shown to be the cause, so --downtime "
+                "cannot be judged."
+            )
     if not stalls:
         return row.undecided_by_downtime("No stall of the clients was measured, so --downtime cannot be judged.")
     if has_waited_for_promotion(faults):

@@ -30,7 +30,7 @@ def samples_wanted(event: Event, longest_s: float, allowed_s: float) -> int:
 def longest_down_s(row: Row) -> float:
     """Return the longer downtime of producers and consumers by its upper bound, or by the lower if it has none."""
     measured = row.measured
-    downtimes = filter(None, (measured.producers_down_s, measured.consumers_down_s, *measured.unrelated_down_s))
+    downtimes = filter(None, (measured.producers_down_s, measured.consumers_down_s))
     return float(max((lower if upper is None else upper for lower, upper in downtimes), default=0.0))
 
 

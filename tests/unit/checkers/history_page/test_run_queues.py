@@ -1,5 +1,6 @@
 """The section on linearizability of a run's page."""
 
+import re
 from pathlib import Path
 
 import msgspec
@@ -48,6 +49,18 @@ def test_offsets_with_gaps_are_no_anomaly() -> None:
     [queue] = run_queues.queue_section(facts).queues
     assert queue.verdict == "valid"
     assert "gaps" in queue.scope
+
+
+def test_a_view_has_the_recorded_positions_of_a_log_that_begins_at_one() -> None:
+    facts = facts_of("invalid/promotion-after-one-copy")
+    before = run_queues.queue_section(facts).queues[0]
+    history = facts.history
+    for table, column in ((history.sends, "offset"), (history.entries, "offset"), (history.ends, "length")):
+        offsets = getattr(table, column)
+        object.__setattr__(table, column, np.where(offsets < 0, offsets, offsets + 1))
+    after = run_queues.queue_section(gather(history, None)).queues[0]
+    offsets = [int(re.findall(r"offset (\d+)", queue.sentence)[0]) for queue in (before, after)]
+    assert (after.headline, offsets[1]) == (before.headline, offsets[0] + 1)
 
 
 def test_a_run_that_may_store_copies_is_not_judged() -> None:

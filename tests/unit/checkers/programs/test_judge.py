@@ -192,7 +192,9 @@ def test_the_findings_count_what_is_stored_and_pending():
         ),
     ]
     (finding,) = judged(handled="abdf").findings
-    assert finding.text.splitlines()[1:] == ["2 of them are still in the topic t."]
+    assert finding.text.splitlines()[1:] == [
+        "2 of them are still in the topic t; a consumer gets them again only if it rewinds."
+    ]
     groups = (group(1, is_exact=True, redelivery_s=7), group(1, name="h", redelivery_s=30), group(0, name="i"))
     (finding,) = judged(pending(*groups), handled="abdf").findings
     assert "may be still pending for g and h:" in finding.text

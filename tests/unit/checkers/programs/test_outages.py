@@ -41,6 +41,7 @@ def test_a_consumer_that_retries_passes():
 def test_a_consumer_that_commits_in_the_outage_fails_even_if_it_never_connects_again(later, missing, met):
     findings, figures = judged(BEFORE | later)
     assert figures.never_handled == tuple(missing)
+    assert list(figures.dropped.values()) == [len(met.split())]
     assert f"gave up {met} during the outage of the database" in findings["never-handled", "VIOLATION"]
 
 

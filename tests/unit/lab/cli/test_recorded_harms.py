@@ -10,7 +10,7 @@ from benches.quotations.screens import Rating, first_screen, rating
 from checkers.judging.judgement import judge
 from checkers.results.verdict import Validity
 from lab.cli.main import main
-from lab.cli.screens.result_screen import logs_command, quoted_lines
+from lab.cli.screens.log_quotations import logs_command, quoted_lines
 from lab.recording.rundir import RunDir
 
 pytestmark = pytest.mark.slow

@@ -11,13 +11,13 @@ from click import unstyle
 from click.testing import CliRunner
 
 from checkers.results.reasons import Sentence, SentenceKind
-from checkers.results.result_warnings import Figure, ResultWarning, WarningKind, system_warnings
+from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.results.summary import Cause, LoggedKind, Summary
 from checkers.results.verdict import Validity, Verdict
 from lab.cli.main import main
 from lab.cli.screens.output_device import COLUMNS, Screen
 from lab.cli.screens.result_faults import fault_lines
-from lab.cli.screens.result_screen import ROWS, render_screen
+from lab.cli.screens.result_screen import render_in_full, render_screen
 from lab.plan.planfile import build_plan
 from lab.recording.rundir import RunDir
 from lab.show import Live, Plain, colours, progress_display
@@ -51,7 +51,7 @@ def summary(valid: Validity, *why: str, advice: tuple[str, ...] = ()) -> Summary
 @pytest.mark.parametrize("faults", [0, 1, 3, 60])
 @pytest.mark.parametrize("sentences", [1, 3, 40])
 @pytest.mark.parametrize("text", ["A short one.", LONG, "x" * 5000])
-def test_a_result_fits_one_screen(faults: int, sentences: int, text: str) -> None:
+def test_a_result_is_the_table_and_then_an_answer_that_fits_one_screen(faults: int, sentences: int, text: str) -> None:
     rows = [fault(number, title=text) for number in range(faults)]
     advice = ("lab run plans/cut-destroy-promote.toml --set brokerRole=SYNC_MASTER --set inSyncReplicas=3 --seed 7",)
     found = summary(Validity.INVALID, "5 of 9 acknowledged messages are lost.", *[text] * sentences, advice=advice)
@@ -60,50 +60,42 @@ def test_a_result_fits_one_screen(faults: int, sentences: int, text: str) -> Non
         lines = [unstyle(line) for line in shown.splitlines()]
         table = [line for line in lines if re.match(r"when  |[\d.–]+ s  ", line)]
         assert len(table[1:]) == min(faults, 10)
-        assert screen.rows(lines) < ROWS, "the prompt needs a row, too"
-        assert lines[0] == "invalid: 5 of 9 acknowledged messages are lost."
+        answer = lines[lines.index("invalid: 5 of 9 acknowledged messages are lost.") :]
+        assert not set(table) & set(answer)
+        assert screen.rows(answer) <= 15
         assert all(len(line) <= COLUMNS for line in lines if advice[0] not in line)
         assert f"  {advice[0]}" in lines, "a command is copied whole"
 
 
-@pytest.mark.parametrize("is_terminal", [True, False])
-def test_a_full_terminal_only_counts_the_remarks_on_measurements(is_terminal):
-    on_load = [ResultWarning(WarningKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS)]
-    kept = [
-        ResultWarning(WarningKind.NO_FAILOVER, "No failover."),
-        ResultWarning(WarningKind.MACHINE, "Busy.", (Figure.RATE,)),
-    ]
-    limited = replace(verdict(Validity.VALID), remarks=(*on_load, *kept))
-    shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=is_terminal))
-    assert all(warning.text in shown for warning in kept)
-    assert (len(shown.splitlines()) < ROWS) == ("24 remarks on the rate" in shown) == is_terminal
-
-
 @pytest.mark.parametrize("kind", WarningKind)
-@pytest.mark.parametrize("complete", [False, True])
-def test_a_remark_is_printed_once(kind, complete):
-    limited = replace(
-        verdict(Validity.VALID), remarks=(ResultWarning(kind, "One limit."), ResultWarning(kind, "Another."))
-    )
-    shown = render_screen(limited, summary(Validity.VALID, "Fine.", "One limit."), Screen(), complete=complete)
-    assert shown.count("One limit.") == shown.count("Another.") == 1
+@pytest.mark.parametrize("render", [render_screen, render_in_full])
+def test_a_remark_is_printed_once_unless_it_only_describes_the_run(kind, render):
+    limited = replace(verdict(Validity.VALID), remarks=(ResultWarning(kind, "One limit."),))
+    shown = render(limited, summary(Validity.VALID, "Fine.", "One limit."), Screen())
+    is_left_out = render is render_screen and kind in (WarningKind.SYSTEM, WarningKind.PROLONGED)
+    assert shown.count("One limit.") == (not is_left_out)
 
 
-@pytest.mark.parametrize(("figure", "is_marked"), [(Figure.DOWNTIME, True), (Figure.LATENCY, False)])
-def test_a_downtime_that_the_machine_may_have_inflated_is_marked(figure, is_marked):
-    warnings = (ResultWarning(WarningKind.MACHINE, "Paused.", (figure,)),)
-    paused = replace(verdict(Validity.VALID), faults=(fault(1),), remarks=warnings)
-    shown = render_screen(paused, summary(Validity.VALID, "Fine."), Screen())
-    assert "Paused." in shown
-    assert ("0.7 s *" in shown) is ("* Paused." in shown) is is_marked
+@pytest.mark.parametrize(
+    ("valid", "figure", "is_shown"),
+    [
+        (Validity.VALID, Figure.DOWNTIME, True),
+        (Validity.VALID, Figure.LATENCY, False),
+        (Validity.UNKNOWN, Figure.LATENCY, True),
+        (Validity.INVALID, Figure.LATENCY, True),
+    ],
+)
+def test_the_machine_is_named_if_it_may_explain_the_verdict_or_the_table(valid, figure, is_shown):
+    paused = replace(verdict(valid, fault(1)), remarks=(ResultWarning(WarningKind.MACHINE, "Paused.", (figure,)),))
+    shown = render_screen(paused, summary(valid, "Done."), Screen())
+    assert ("Paused." in shown, "*" in shown) == (is_shown, False)
 
 
-@pytest.mark.parametrize("system", ["python", "rocketmq 5.3.3", ""])
-def test_a_result_says_whose_servers_ran(system):
-    tested = replace(verdict(Validity.VALID), remarks=tuple(system_warnings(system, is_simulated=False)))
-    shown = render_screen(tested, summary(Validity.VALID, "Fine."), Screen())
-    assert ("built-in broker, not Apache" in shown) == (system == "python")
-    assert ("rocketmq 5.3.3" in shown) == (system == "rocketmq 5.3.3")
+def test_the_table_has_the_messages_that_consumers_skipped_and_no_empty_column():
+    judged = verdict(Validity.INVALID, *map(fault, range(30)))
+    assert "lost" not in fault_lines(judged, Screen())[0]
+    skipped = replace(judged, causes=(Cause("follower-ahead", "never handled", 78, ("f3", "f20")),))
+    assert any(re.search(r"kill leader 20 .* 78 never handled$", line) for line in fault_lines(skipped, Screen()))
 
 
 def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine():
@@ -114,7 +106,6 @@ def test_a_full_screen_still_says_why_a_run_is_unknown_and_all_about_the_machine
     shown = render_screen(replace(verdict(Validity.UNKNOWN, *map(fault, range(3))), remarks=warnings), found, Screen())
     assert shown.index("Too few sends.") < shown.index("caveat")
     assert warnings[1].text in " ".join(shown.split())
-    assert len(shown.splitlines()) < ROWS
 
 
 @pytest.mark.parametrize(("valid", "is_terminal"), [(Validity.VALID, True), (Validity.INVALID, False)])
@@ -126,23 +117,9 @@ def test_neither_a_valid_result_nor_a_log_cuts_a_remark(valid, is_terminal):
     assert "flushDiskType." in render_screen(limited, summary(valid, "Done."), Screen(is_terminal=is_terminal))
 
 
-def test_a_long_remark_on_a_measurement_gives_way_to_its_general_wording():
-    warning = ResultWarning(
-        WarningKind.FAULT_LENGTH, "kill, " * 300, (Figure.DOWNTIME,), "It includes a fault's length."
-    )
-    limited = replace(verdict(Validity.VALID), remarks=(warning,))
-    assert warning.general_text in render_screen(limited, summary(Validity.VALID, "Fine."), Screen())
-
-
 def test_the_first_reason_of_an_unknown_verdict_keeps_its_remedy():
     found = summary(Validity.UNKNOWN, "It proves nothing.", "Much is missing. " * 15 + "Repeat.")
     assert "Repeat." in render_screen(verdict(Validity.UNKNOWN), found, Screen())
-
-
-def test_a_result_that_cannot_fit_ends_with_its_verdict():
-    found = summary(Validity.INVALID, "5 are lost.", advice=("lab run " * 150,))
-    lines = render_screen(verdict(Validity.INVALID, *map(fault, range(9))), found, Screen()).splitlines()
-    assert lines[0] == lines[-1] == "invalid: 5 are lost."
 
 
 @pytest.mark.parametrize(("typed", "meant"), [("fault", "nemesis"), ("duration", "time-limit"), ("sed", "seed")])
@@ -236,7 +213,7 @@ def test_of_many_faults_the_costly_ones_are_shown() -> None:
 
 def test_a_long_story_ends_with_a_whole_sentence() -> None:
     first = "10 that broker-a-0 had acknowledged were sent at 25.7 s, just before it lost its power at 25.8 s."
-    told = f"{first} At 28.7 s broker-a-1 was promoted. It took over the log without them, and served on."
+    told = f"{first} At 28.7 s broker-a-1 was promoted. It took over the log {'without them, ' * 50}and served on."
     shown = render_screen(verdict(Validity.INVALID), summary(Validity.INVALID, "Lost.", told), Screen())
     assert f"{first} At 28.7 s broker-a-1 was promoted. …" in " ".join(shown.split())
 
@@ -260,12 +237,11 @@ def test_a_loss_without_a_cause_is_told_up_to_its_faults_and_its_leader(before: 
     found = replace(found, sentences=tuple(story), causes=tuple(causes), lost=24, logged=logged)
     shown = render_screen(verdict(Validity.INVALID, *map(fault, range(3))), found, Screen())
     assert course in " ".join(shown.split())
-    assert len(shown.splitlines()) < ROWS
 
 
 def test_all_of_it_has_every_sentence() -> None:
     found = summary(Validity.INVALID, "Lost.", *(f"{number} {LONG}" for number in range(9)))
-    words = render_screen(verdict(Validity.INVALID), found, Screen(), complete=True).split()
+    words = render_in_full(verdict(Validity.INVALID), found, Screen()).split()
     assert " ".join(words).count(" ".join(LONG.split())) == 9
 
 
@@ -317,7 +293,7 @@ def runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 @pytest.mark.parametrize(
     ("words", "first", "says"),
     [
-        (["check"], "invalid: 1 of 3 acknowledged messages is lost.", "more:    lab show"),
+        (["check"], "invalid: 1 of 3 acknowledged messages is lost.", "linearizable: no"),
         (["show"], "invalid: 1 of 3 acknowledged messages is lost.", "replay:  lab replay"),
         (["check", "-v"], "invalid: 1 of 3 acknowledged messages is lost.", "What was promised, and what held"),
         (["check", "--checker", "latency"], "unknown: ", "latency: valid"),
@@ -351,15 +327,6 @@ def test_what_names_neither_a_run_nor_a_check_is_refused(runs: Path, words: list
     assert says in done.output
 
 
-def test_a_full_terminal_keeps_the_end_of_the_promise():
-    warnings = tuple(ResultWarning(WarningKind.LOAD, f"Limit {number}.", (Figure.RATE,)) for number in range(ROWS))
-    promise = "Two brokers have it. " * 10 + "Not synced"
-    limited = replace(verdict(Validity.VALID), remarks=warnings, promise=promise)
-    shown = render_screen(limited, summary(Validity.VALID, "Fine."), Screen(is_terminal=True))
-    assert promise in " ".join(shown.split())
-    assert len(shown.splitlines()) < ROWS
-
-
 def test_a_failed_check_is_named_if_its_reason_has_no_room():
     check = replace(watched(alert_times="").record("recovery-time"), valid=Validity.INVALID)
     exceeded = Sentence(SentenceKind.RESULT, "Down for too long.", check=check.name)
@@ -378,7 +345,7 @@ def test_the_row_of_a_fault_says_if_it_had_no_effect(evidence):
 def test_a_node_that_does_not_fit_beside_its_fault_stands_below_it() -> None:
     node = "a-broker-with-a-name-that-is-longer-than-most"
     row = fault(0) | {"kind": "kill", "asked": "leader,window=replication", "targets": [node]}
-    _heading, first, second = fault_lines(verdict(Validity.VALID, row), Screen(), is_minimal=False)
+    _heading, first, second = fault_lines(verdict(Validity.VALID, row), Screen())
     assert (re.split(r"\s{2,}", first)[1], second.strip()) == ("kill of the leader", f"({node})")
 
 
@@ -395,6 +362,6 @@ def test_a_node_that_does_not_fit_beside_its_fault_stands_below_it() -> None:
 )
 def test_an_operators_command_has_a_row_only_if_harm_may_have_begun_with_it(differs, is_listed) -> None:
     command = fault(5) | {"kind": "command"} | differs
-    lines = fault_lines(verdict(Validity.VALID, fault(0), command), Screen(), is_minimal=False)
+    lines = fault_lines(verdict(Validity.VALID, fault(0), command), Screen())
     assert any("operator's command f5" in line for line in lines) is is_listed
     assert lines[-1].startswith("1 command of an operator") is not is_listed

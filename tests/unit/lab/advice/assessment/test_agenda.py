@@ -242,7 +242,7 @@ def test_no_event_that_has_lost_on_a_shared_cluster_is_green(sharing, again):
 @pytest.mark.slow
 def test_a_standstill_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     rows, _ = sharing({BOTH: replace(SURVIVED, consumer_standstill_s=(40.0, 40.1))}, downtime=30)
-    assert [row.judgement.exceeds_downtime for row in rows] == [True, False]
+    assert [row.gate for row in rows] == ["unknown", "valid"]
 
 
 @pytest.mark.slow
@@ -255,7 +255,7 @@ def test_a_gap_of_the_producers_on_a_shared_cluster_counts_even_if_it_does_not_r
 def test_an_outage_without_a_fault_on_a_shared_cluster_counts_even_if_it_does_not_recur(sharing):
     outage = {"state": "recovered", "rto": [39.9, 40.0]}
     rows, _ = sharing({BOTH: replace(SURVIVED, rto_s=(39.9, 40.0), outages_without_fault=(outage,))}, downtime=30)
-    assert rows[0].judgement.exceeds_downtime
+    assert rows[0].gate == "unknown"
 
 
 @pytest.mark.parametrize(

@@ -57,7 +57,7 @@ def test_a_cluster_that_does_not_recover_gets_advice(runs):
     assessment = assess(only="lag-then-lose-leader", settings={"acks": "all", "unclean": "false"})
     assert advised(assessment.rows[0]) == ["min=2"]
     text = " ".join(render_text(assessment).split())
-    assert "✗ does not recover" in text
+    assert "does not recover" in text
     assert "No acknowledged message is proven lost, but the cluster did not recover when followers fall" in text
     assert "With `min=2` the cluster recovered from this event and lost nothing." in text
 
@@ -158,7 +158,7 @@ def test_the_exit_code(runs, options, code):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("downtime", "code"), [("10s", 0), ("5s", 1)])
+@pytest.mark.parametrize(("downtime", "code"), [("10s", 0), ("5s", 3)])
 def test_an_outage_without_a_fault_passes_only_within_the_downtime(runs, downtime, code):
     outage = {"state": "recovered", "rto": [7.9, 8.0]}
     runs.outcome_of = lambda plan: replace(SURVIVED, outages_without_fault=(outage,))

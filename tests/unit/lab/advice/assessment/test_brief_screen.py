@@ -11,7 +11,7 @@ from lab.advice.assessment.result import Advice, AdviceStep, Exposure, Goal
 from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.patches.patch import Patch
 from lab.systems.registry import driver_named
-from tests.assessments import FLUSH, LOSING, SAFE, UNSYNCED, assessment, candidate, cured, row_with
+from tests.assessments import FLUSH, LOSING, UNSYNCED, assessment, candidate, cured, row_with
 
 (FULL_DISK,) = (loss for loss in driver_named("rocketmq").known_losses() if loss.id == "full-disk")
 DEFECTS = (Exposure(FULL_DISK, ()),)
@@ -26,8 +26,8 @@ def screen(*rows, step=STEP, verbose=False, **more):
 
 
 @pytest.mark.parametrize("patch", [PATCH, Patch("Nothing to edit"), None])
-def test_a_change_stands_once_above_the_summary(patch):
-    assert screen(step=replace(STEP, patch=patch)).partition("Risk:")[0].count(str(FLUSH)) == 1
+def test_a_change_stands_once_below_the_summary(patch):
+    assert screen(step=replace(STEP, patch=patch)).partition("What to change:")[2].count(str(FLUSH)) == 1
 
 
 @pytest.mark.parametrize("goal", Goal)
@@ -58,12 +58,10 @@ def test_a_known_defect_is_shortened_only_if_the_causes_explain_every_message():
     assert row.reason in screen(row_with(row, lost=row.measured.lost + 1), known_defects=DEFECTS)
 
 
-def test_duplicates_and_recoveries_of_many_events_get_one_line_each():
-    waiting = row_with(SAFE, waited_for_healing=("consumers",))
-    rows = [row_with(waiting, event=f"e{seconds}", until_healing_s={"consumers": seconds}) for seconds in (9, 5, 7, 8)]
-    brief = screen(*rows)
-    assert "5 events: 3 stored twice, 124 delivered again" in brief
-    assert "40.1 s (e5)" in brief
-    for detail in ("31 delivered again", "of recovery"):
-        assert detail not in brief
-        assert detail in screen(*rows, verbose=True)
+def test_a_cause_of_several_events_stands_once_and_no_cell_has_a_symbol():
+    waiting = row_with(UNSYNCED, event="power-leader", waited_for_healing=("consumers",), producers_down_s=(0.0, 0.2))
+    text = screen(waiting)
+    assert text.count(UNSYNCED.reason) == 1
+    assert f"power-all, power-leader: {UNSYNCED.reason}" in text
+    assert "In power-leader, the downtime includes the time until the lab ended the fault." in text
+    assert not set("✓✗†*≤~") & set(text.partition("Risk:")[0])

@@ -96,11 +96,11 @@ def test_no_release_is_suggested_instead_of_an_upgrade_of_controllers(assessed):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mode", ["master-slave", "dledger", "controller"])
-def test_every_form_of_an_assessment_of_apache_recommends_a_mode_once(assessed, mode):
+def test_the_page_of_an_assessment_of_apache_recommends_a_mode_once(assessed, mode):
     candidate = assessed(mode)
     for texts in (forms(candidate), forms(candidate, replace(candidate, name="other"))):
-        assert [text.count(mode_choice.MODE_CHOICE.question) for text in texts] == [1, 1, 1]
-        assert all("run two master-slave pairs" in text for text in texts)
+        assert [text.count(mode_choice.MODE_CHOICE.question) for text in texts] == [0, 0, 1]
+        assert "run two master-slave pairs" in texts[-1]
     assert len(re.findall(r"\.(?: |$)", candidate.to_json()["mode_choice"])) == 2
 
 

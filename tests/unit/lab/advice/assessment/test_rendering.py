@@ -1,7 +1,6 @@
 """What the screen, Markdown and the page say about an assessment, and what they keep to themselves."""
 
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 
 import pytest
@@ -38,9 +37,10 @@ def page_text(result):
 
 
 every_form = pytest.mark.parametrize("render", [render_text, render_markdown, page_text])
+with_background = pytest.mark.parametrize("render", [render_text, page_text])
 
 
-@every_form
+@with_background
 def test_each_form_has_the_remarks_of_the_runs_once(render):
     noted = ResultWarning(WarningKind.CAVEAT, "A setting was ignored.")
     common = ResultWarning(WarningKind.DISKS_IN_MEMORY, "The disks were in memory.")
@@ -54,7 +54,7 @@ def test_each_form_has_the_remarks_of_the_runs_once(render):
     assert len(result.to_json()["typed_remarks"]) == 4
 
 
-@every_form
+@with_background
 def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(render):
     text = " ".join(render(assessment(advised())).split())
     for part in (
@@ -79,7 +79,7 @@ def test_each_form_has_the_rows_the_advice_and_the_limits_of_the_assessment(rend
         assert part in text
 
 
-@every_form
+@with_background
 def test_candidates_with_different_events_stand_side_by_side(render):
     other = candidate(SAFE, name="planned", system="nats", title="NATS", version="2.15.4")
     text = render(assessment(advised(), replace(other, exposures=(exposure("nats", "nats-power"),))))
@@ -87,8 +87,8 @@ def test_candidates_with_different_events_stand_side_by_side(render):
     assert "Known losses of NATS 2.15.4" in text
 
 
-@every_form
-def test_the_first_lines_say_that_only_some_events_were_picked(render):
+@with_background
+def test_the_events_that_were_not_picked_are_listed(render):
     assert "picked with --only" in render(assessment(candidate(SAFE), omitted_events=("power-all",)))
     assert "picked with --only" not in render(assessment(candidate(SAFE)))
 
@@ -169,7 +169,7 @@ def test_a_standstill_that_ended_with_the_fault_is_not_told_as_a_recovery():
     assert "Consumers stalled for at most 70.0 s" in loss_stall_and_advice_texts(candidate(LUCKY, longest))[1]
 
 
-@every_form
+@with_background
 def test_advice_that_only_an_edit_can_try_is_printed_with_that_edit(render):
     change = Change("appendonly", "yes", edit="Add it to the command of store.")
     text = " ".join(render(assessment(candidate(replace(LOSING, advice=Advice((change,)))))).split())
@@ -239,16 +239,12 @@ def test_files_to_forward_have_no_absolute_path_and_no_password(tmp_path, monkey
     page = write_page(result, tmp_path / "assessment" / "page.html")
     for text in (page.read_text(), page.with_suffix(".md").read_text()):
         assert [word for word in ("alice", "hunter2", str(tmp_path), "secret-project") if word in text] == []
-        for kept in (
-            "lab run assessment/plans/x.toml",
-            "lab open assessment/runs/one",
-            "app.yml, line 3",
-            "200 sends/s",
-        ):
-            assert kept in text
+        assert "app.yml, line 3" in text
+    for kept in ("lab run assessment/plans/x.toml", "lab open assessment/runs/one", "200 sends/s"):
+        assert kept in page.read_text()
 
 
-@pytest.mark.parametrize("render", [render_markdown, page_text, render_text, partial(render_text, verbose=False)])
+@with_background
 def test_the_known_defects_are_named_with_their_fixes_and_change_no_verdict(render):
     defects = (exposure("nats", "nats-bit-flip"), exposure("nats", "nats-hidden-stream"))
     result = assessment(candidate(SAFE, known_defects=defects))
@@ -258,7 +254,7 @@ def test_the_known_defects_are_named_with_their_fixes_and_change_no_verdict(rend
     assert result.verdict == "valid"
 
 
-@every_form
+@with_background
 def test_an_upgrade_names_the_losses_that_only_the_new_version_has(render):
     nats = candidate(SAFE, system="nats", title="NATS", version="2.12.1")
     exposures = (exposure("nats", "nats-bit-flip"), exposure("nats", "nats-catch-up", is_added_by_upgrade=True))
@@ -276,7 +272,7 @@ def test_a_page_begins_with_the_loss_and_says_a_promise_once(render):
     text = render(assessment(candidate(LOSING, SAFE, LUCKY, replace(LUCKY, event="pause-leader"))))
     assert "Messages were lost" in text
     assert "invalid:" not in text
-    assert (text.count(LUCKY.judgement.promise), text.count(SAFE.judgement.promise)) == (1, 1)
+    assert {text.count(row.judgement.promise) for row in (LUCKY, SAFE)} == {int(render is page_text)}
 
 
 def test_advice_with_a_drawback_names_the_only_event_that_needs_it():
@@ -311,7 +307,7 @@ def test_the_first_lines_have_the_damage_and_the_share_of_the_machine():
     assert "lack of CPUs" not in loss_stall_and_advice_texts(candidate(SAFE))[1]
 
 
-@every_form
+@with_background
 def test_a_note_of_all_candidates_stands_once(render):
     text = render(assessment(candidate(SAFE, notes=("Of both.", "Of one.")), candidate(SAFE, notes=("Of both.",))))
     assert (text.count("Of both."), text.count("Of one.")) == (1, 1)

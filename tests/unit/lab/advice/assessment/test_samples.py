@@ -83,8 +83,8 @@ def test_the_longest_sample_decides(runs, limit, samples, faults_of_runs, code):
     assert ([len(plan.fault) for plan in runs.plans], result.exit_code) == (faults_of_runs, code)
     assert (shown["downtime_samples"], shown["producers_down_s"][0]) == (len(samples), max(samples))
     assert shown["sampled_down_s"] == pytest.approx([each + 0.1 for each in samples])
-    words = f"longest of {len(samples)} samples" if limit else "1 sample"
-    assert words in render_text(result, verbose=False)
+    words = f"longest of {len(samples)} samples" if limit else "one sample"
+    assert words in " ".join(render_text(result).split())
     assert not limit or (words in render_markdown(result) and words in render_html(result).decode())
 
 
@@ -211,7 +211,7 @@ def test_the_fault_is_told_apart_from_the_recovery():
     power = row("all", outcome, producers="after heal", lasted_s=5.7, span=(10, 15.7), producers_span=(10, 27.6))
     assert [power.measured.own_wait_s(who) for who in (PRODUCERS, CONSUMERS)] == pytest.approx([12.0, 12.0])
     result = assessment(candidate(power))
-    assert "producers: 5.7 s of the fault, then up to 12.0 s of recovery" in render_text(result, verbose=False)
+    assert "the downtime includes the time until the lab ended the fault" in render_text(result, verbose=False)
     assert "until 12.0 s after the healing" in render_markdown(result)
     assert "waited for up to 12.0 s, not counting" in risk_of(result)
 

@@ -37,14 +37,15 @@ from tests.assessments import (
 
 
 @pytest.mark.parametrize("verbose", [False, True])
-def test_the_result_fits_80_columns_and_ends_with_advice_table_three_lines_and_page(verbose):
+def test_the_result_fits_80_columns_and_has_the_table_then_the_answer_and_last_the_page(verbose):
     wide = row_with(
         LOSING, event="lag-then-lose-leader", is_accepted=True, waited_for_healing=("producers", "consumers")
     )
     result = assessment(candidate(wide, name="other"), advised(), page=Path("runs/assessment.html"))
     text = render_text(result, 80, verbose=verbose)
     assert max(map(len, text.splitlines())) <= 80
-    parts = ("Known losses", "+ spring.kafka.producer.acks=all", "loses 412 of 4,020", "Risk:", "Change:", "Cost:")
+    parts = ["Known losses", "loses 412 of 4,020", "invalid:", "Risk:", "Change:", "Cost:"]
+    parts += [] if verbose else ["Causes in conf", "+ spring.kafka.producer.acks=all"]
     assert [*map(text.rfind, parts)] == sorted(map(text.rfind, parts))
     assert text.endswith("page: runs/assessment.html")
     assert ("Known losses" in text) == verbose
@@ -72,7 +73,7 @@ def test_without_a_terminal_each_row_is_printed_once(capsys):
     table = LiveTable(verbose=False)
     for stage in (Stage.RUNNING, Stage.DONE, Stage.DONE):
         table.update(Progress((RowProgress("conf", LOSING.event, "", False, stage, row=LOSING),), 25.0))
-    assert capsys.readouterr().err == "0 of 1 rows done; about 30 s left\nisolate-leader: ✗ loses 412 of 4,020\n"
+    assert capsys.readouterr().err == "0 of 1 rows done; about 30 s left\nisolate-leader: loses 412 of 4,020\n"
 
 
 def test_a_timeline_counts_from_the_fault_and_has_the_losses_before_and_during_it():

@@ -146,7 +146,7 @@ def test_a_group_that_stops_only_with_the_advice_is_a_cost():
 def test_only_rows_with_nothing_to_read_are_folded():
     disputed = replace(CLEAN, event="disputed", other_runs=(OtherRun("unknown"),))
     rows = [*PASSED, SAFE, STOPPED, LUCKY, disputed, UNTRIED]
-    assert (folded_rows(rows).passed, folded_rows(rows, can_unfold=False).passed) == ([*PASSED, SAFE], PASSED)
+    assert folded_rows(rows).passed == [*PASSED, SAFE]
     assert "1 had duplicates" in render_html(assessment(candidate(*rows))).decode()
     assert folded_rows(rows).shown[0] == STOPPED
     assert folded_rows([*PASSED, CLEAN], [replace(STOPPED, event=CLEAN.event)]).shown == [CLEAN]
@@ -156,19 +156,19 @@ def test_only_rows_with_nothing_to_read_are_folded():
     ]
     assert [row for row, _ in compared_rows(both)[0]] == [LOSING, CLEAN]
     short, whole = (render_text(assessment(candidate(*rows)), 80, verbose=verbose) for verbose in (False, True))
-    assert [bool(re.search(r"^event-3 +✓", text, re.MULTILINE)) for text in (short, whole)] == [False, True]
-    assert "duplicates: 31 delivered again" in short
-    assert "duplicates: 3 stored twice" in short
+    assert [bool(re.search(r"^event-3 +no loss", text, re.MULTILINE)) for text in (short, whole)] == [False, True]
+    assert "5 events lost nothing" in short
+    assert "5 events lost nothing" in render_markdown(assessment(candidate(*rows)))
 
 
-def test_each_form_has_the_three_lines_and_the_advice_before_the_table():
+def test_each_form_has_the_three_lines_the_advice_and_the_table():
     result = assessment(advised())
     page = render_html(result).decode()
     markdown = render_markdown(result)
     screen = render_text(result, verbose=False)
     assert page.index("<dt>Cost") < page.index("<h2>What to change") < page.index('<table class="cards events')
     assert markdown.index("**Cost:**") < markdown.index("## What to change") < markdown.index("| event |")
-    assert screen.index("What to change") < screen.index("producers down") < screen.index("Risk:")
+    assert screen.index("producers down") < screen.index("Risk:") < screen.index("What to change")
 
 
 def test_a_known_defect_is_named_with_its_remedy_and_explained_only_on_request():
@@ -210,7 +210,8 @@ def test_a_page_links_only_to_itself_and_no_relative_path_spells_out_a_local_one
     assert all(f'id="{link.removeprefix("#")}"' in page for link in re.findall(r'href="([^"]*)"', page))
     for text in (page, render_markdown(result)):
         assert ("alice" in text, "](" in text) == (False, False)
-        assert ("lab open kill/1" in text, "../runs/a/advice-2.patch" in text) == (True, True)
+        assert "../runs/a/advice-2.patch" in text
+    assert "lab open kill/1" in page
 
 
 @pytest.mark.parametrize(("groups", "copies"), [(1, 2), (2, 4)])

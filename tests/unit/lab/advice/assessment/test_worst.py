@@ -64,9 +64,9 @@ def test_a_broken_history_proves_no_loss():
     ("run", "fault", "gate"),
     [
         ({"consumer_standstill_s": (3.0, 3.1)}, {}, "valid"),
-        ({"consumer_standstill_s": (12.0, 12.1)}, {}, "invalid"),
+        ({"consumer_standstill_s": (12.0, 12.1)}, {}, "unknown"),
         ({"outages_without_fault": ({"state": "recovered", "rto": [3.0, 3.1]},)}, {}, "valid"),
-        ({"outages_without_fault": ({"state": "recovered", "rto": [12.0, 12.1]},)}, {}, "invalid"),
+        ({"outages_without_fault": ({"state": "recovered", "rto": [12.0, 12.1]},)}, {}, "unknown"),
         ({}, {"earlier_standstill_s": (0.0, 8.0)}, "unknown"),
         ({"records": (Check(RECOVERY, metrics={"largest gap s": 5.1}),)}, {}, "valid"),
         ({"records": (Check(RECOVERY, metrics={"largest gap s": 9.0}),)}, {}, "unknown"),

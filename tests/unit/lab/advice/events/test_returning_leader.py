@@ -5,10 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from checkers.document.terminal import to_terminal
 from lab.advice.assessment.cluster_variant import Variant
+from lab.advice.assessment.rendering import render_text
 from lab.advice.assessment.rendering.risk_change_cost import three_lines
-from lab.advice.assessment.rendering.screen_table import events_table
 from lab.advice.events.evidence import Gap
 from lab.advice.events.forecasts import forecast_of
 from lab.advice.events.returning_leader import OLD_MASTER_RETURNS, WITHOUT_PROCEDURE
@@ -51,7 +50,7 @@ def test_a_loss_without_the_procedure_is_told_and_changes_no_exit_code(pair):
     assert (told["verdict"], told["lost"], told["known_losses"]) == ("invalid", 40, ["returning-slave-ahead"])
     risk, *_ = three_lines(assessment, assessment.candidates[0])
     assert "Without the manual's procedure" in risk.text
-    assert row.without_procedure.text in " ".join(to_terminal([events_table([row], folds=True)], 80).split())
+    assert row.without_procedure.text in " ".join(render_text(assessment, verbose=False).split())
 
 
 @pytest.mark.slow

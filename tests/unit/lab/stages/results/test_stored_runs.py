@@ -309,7 +309,7 @@ def test_the_index_links_reports_and_keeps_names_as_text(runs: Path) -> None:
     assert len(write_index(runs)) == 4
     page = (runs / "index.html").read_text()
     assert "<img" not in page
-    links = re.findall(r'href="([^"]+)"', page)
+    links = re.findall(r'href="([^"#]+)"', page)
     assert len(links) == 4
     for link in links:
         assert (os.fsencode(runs) + b"/" + unquote_to_bytes(link)).endswith(b"/report.html")
