@@ -3,17 +3,9 @@
 from dataclasses import fields, replace
 from pathlib import Path
 
-from lab.advice.assessment.result import (
-    Advice,
-    Assessment,
-    Candidate,
-    Change,
-    Exposure,
-    Row,
-    Timeline,
-    Worse,
-    Worsening,
-)
+from lab.advice.assessment.advised_changes import Advice
+from lab.advice.assessment.event_result import Row, Timeline
+from lab.advice.assessment.result import Assessment, Candidate, Change, Exposure, Worse, Worsening
 from lab.advice.assessment.trials.latency_cost import LatencyCost
 from lab.advice.config_parsing.configuration import Configuration, Location
 from lab.stages.results.spread import Difference, Spread

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.advice.assessment.result import Result
+from lab.advice.assessment.event_result import Result
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
 from tests.model.power_cut import POWER_CUT

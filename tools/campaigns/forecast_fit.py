@@ -3,7 +3,7 @@
 from enum import StrEnum, auto
 
 from lab.advice.assessment.contradictions import measured_service
-from lab.advice.assessment.result import Result, Row
+from lab.advice.assessment.event_result import Result, Row
 from lab.advice.findings.forecast import Loss
 
 

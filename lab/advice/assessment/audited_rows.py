@@ -5,7 +5,8 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 
 from lab.advice.assessment.contradictions import contradiction_text
-from lab.advice.assessment.result import Candidate, Result, Row
+from lab.advice.assessment.event_result import Result, Row
+from lab.advice.assessment.result import Candidate
 from lab.advice.assessment.untested_code import untested_code_findings
 from lab.advice.assessment.weakest_topic import worse_topics
 from lab.advice.audit.accepting import mark_accepted

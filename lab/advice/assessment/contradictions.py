@@ -3,7 +3,7 @@
 from enum import Enum, auto
 from typing import Final
 
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Result, Row
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Result, Row
 from lab.advice.findings.forecast import Failure, Forecast, Loss, Service
 
 TIMER_SLACK: Final = 1.5

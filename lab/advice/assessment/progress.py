@@ -4,7 +4,8 @@ from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass
 from enum import Enum, auto
 
-from lab.advice.assessment.result import Goal, Row
+from lab.advice.assessment.event_result import Row
+from lab.advice.assessment.result import Goal
 
 
 class Stage(Enum):

@@ -10,8 +10,9 @@ import msgspec
 from checkers.safe_files import replace_file
 from checkers.text.formatting import sentence
 from lab.advice.assessment.conclusions.table import Result, Table, row_result
+from lab.advice.assessment.event_result import Row
 from lab.advice.assessment.rendering import phrases, steps
-from lab.advice.assessment.result import AdviceStep, Assessment, Candidate, Goal, Row, Worse
+from lab.advice.assessment.result import AdviceStep, Assessment, Candidate, Goal, Worse
 from lab.batch.origin import Origin
 from tools.campaigns.forecast_fit import Fit, fit_of
 

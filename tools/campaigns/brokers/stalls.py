@@ -13,8 +13,8 @@ import msgspec
 
 from checkers.safe_files import replace_file
 from lab.advice.assessment.assess import assess
+from lab.advice.assessment.event_result import INVALID, VALID, Row
 from lab.advice.assessment.rendering import phrases
-from lab.advice.assessment.result import INVALID, VALID, Row
 from lab.batch.origin import Origin, OriginMeter
 from lab.errors import SetupError
 from tools.campaigns.brokers.clusters import CLUSTERS

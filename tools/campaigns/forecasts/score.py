@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from lab.advice.assessment.contradictions import contradiction_text, measured_service
-from lab.advice.assessment.result import Result, Row
+from lab.advice.assessment.event_result import Result, Row
 from lab.advice.findings.forecast import SERVICE_TEXT, Loss
 from lab.batch.origin import Origin
 from lab.errors import ExitCode

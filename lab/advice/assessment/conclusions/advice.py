@@ -7,7 +7,8 @@ from typing import Final
 
 from checkers.declarations.remedy import Remedy, combined
 from lab.advice.assessment.conclusions.table import Table
-from lab.advice.assessment.result import CONSUMERS, INVALID, NOT_TRIED, AdviceStep, Candidate, Goal, Row
+from lab.advice.assessment.event_result import CONSUMERS, INVALID, NOT_TRIED, Row
+from lab.advice.assessment.result import AdviceStep, Candidate, Goal
 from lab.advice.findings.forecast import Failure, Scope, scope_of
 
 _DISK_EVENTS: Final = ("disk-full", "slow-disk")

@@ -5,7 +5,8 @@ from dataclasses import dataclass
 
 from lab.advice.assessment.conclusions.programs import program_table
 from lab.advice.assessment.conclusions.table import Result, Table, is_safe_and_serves, row_result
-from lab.advice.assessment.result import Candidate, Row
+from lab.advice.assessment.event_result import Row
+from lab.advice.assessment.result import Candidate
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Result, Row
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Result, Row
 from lab.advice.events.event import Victim
 
 

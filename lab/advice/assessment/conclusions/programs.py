@@ -3,8 +3,9 @@
 from dataclasses import dataclass
 
 from lab.advice.assessment.conclusions.downtime import Stop, Wait, service_stop
+from lab.advice.assessment.event_result import Result, Row
 from lab.advice.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
-from lab.advice.assessment.result import Candidate, Result, Row
+from lab.advice.assessment.result import Candidate
 
 
 @dataclass(frozen=True, slots=True)

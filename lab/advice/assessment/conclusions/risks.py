@@ -7,8 +7,9 @@ from enum import Enum, auto
 from lab.advice.assessment.conclusions.downtime import Stop, service_stop
 from lab.advice.assessment.conclusions.programs import ProgramTable, program_table
 from lab.advice.assessment.conclusions.table import Result, Table, row_result
+from lab.advice.assessment.event_result import Row
 from lab.advice.assessment.program_result import ProgramResult
-from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 from lab.advice.findings.finding import Finding
 
 

@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from dataclasses import replace
 from enum import Enum, auto
 
-from lab.advice.assessment.result import PRODUCERS, VALID, Row
-from lab.advice.assessment.result import Result as Result
+from lab.advice.assessment.event_result import PRODUCERS, VALID, Row
+from lab.advice.assessment.event_result import Result as Result
 
 
 class Harm(Enum):

@@ -9,17 +9,8 @@ from lab.advice.assessment.conclusions.downtime import Stop, service_stop
 from lab.advice.assessment.conclusions.known_losses import unavoidable_known_losses
 from lab.advice.assessment.conclusions.risks import rows_by_stop
 from lab.advice.assessment.conclusions.table import excludes_loss
-from lab.advice.assessment.result import (
-    INVALID,
-    NOT_TRIED,
-    AdviceStep,
-    Candidate,
-    Change,
-    ExpectedCost,
-    Goal,
-    Row,
-    Worse,
-)
+from lab.advice.assessment.event_result import INVALID, NOT_TRIED, Row
+from lab.advice.assessment.result import AdviceStep, Candidate, Change, ExpectedCost, Goal, Worse
 from lab.stages.results.spread import Difference
 
 

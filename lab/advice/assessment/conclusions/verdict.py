@@ -8,8 +8,9 @@ from lab.advice.assessment.conclusions.downtime import service_stop
 from lab.advice.assessment.conclusions.known_losses import losses_added_by_upgrade
 from lab.advice.assessment.conclusions.programs import ProgramTable, program_table
 from lab.advice.assessment.conclusions.table import Table
+from lab.advice.assessment.event_result import INVALID, UNKNOWN, VALID, Result
 from lab.advice.assessment.program_result import ProgramResult
-from lab.advice.assessment.result import INVALID, UNKNOWN, VALID, Assessment, Candidate, Result
+from lab.advice.assessment.result import Assessment, Candidate
 
 
 class VerdictReason(Enum):

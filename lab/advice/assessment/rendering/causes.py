@@ -7,7 +7,7 @@ from checkers.explanation.losses.responsible_settings import UNLIMITED
 from checkers.results.summary import Cause
 from checkers.text.formatting import listed, many, sentence
 from lab.advice.assessment.conclusions.table import Result, row_result
-from lab.advice.assessment.result import Row
+from lab.advice.assessment.event_result import Row
 from lab.advice.events.added_defects import defects_phrase
 from lab.plan.settings.sentences import ShownSetting
 from lab.systems.interface.known_losses import KnownLoss, help_text

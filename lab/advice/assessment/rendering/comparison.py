@@ -8,11 +8,12 @@ from checkers.text.formatting import listed, many, sentence
 from lab.advice.assessment.conclusions.comparison import Recommendation, differences, recommendation
 from lab.advice.assessment.conclusions.known_losses import protective_settings, unavoidable_known_losses
 from lab.advice.assessment.conclusions.table import Harm, Table, classify_harm
+from lab.advice.assessment.event_result import REACHES_BACK, Row
 from lab.advice.assessment.rendering.known_losses import move_texts
 from lab.advice.assessment.rendering.phrases import NAMED, events_phrase, quoted, skipped_text, when_clause
 from lab.advice.assessment.rendering.steps import changes_text
 from lab.advice.assessment.rendering.summary import own_notes
-from lab.advice.assessment.result import REACHES_BACK, Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 
 CHOICE: Final = "Recommendation"
 NEEDS_ALL: Final = (

@@ -5,7 +5,7 @@ from typing import Final
 
 from checkers.results.fault_course import NOTABLE_S
 from lab.advice.assessment.conclusions.downtime import longest_wait
-from lab.advice.assessment.result import Row
+from lab.advice.assessment.event_result import Row
 from lab.stages.results.formatting import cell
 
 WITHOUT_FAULTS: Final = "not counting the time until the lab ended a fault"

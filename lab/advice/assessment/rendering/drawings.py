@@ -8,7 +8,8 @@ from markupsafe import Markup
 from checkers.document.blocks import Figure
 from checkers.text.escaping import visible
 from checkers.text.formatting import many
-from lab.advice.assessment.result import Candidate, Row, Timeline
+from lab.advice.assessment.event_result import Row, Timeline
+from lab.advice.assessment.result import Candidate
 
 TIMELINE_WIDTH: Final = 200
 NARROWEST_BAR: Final = 3.0

@@ -20,12 +20,13 @@ from checkers.document.blocks import (
 )
 from checkers.text.formatting import many, sentence
 from lab.advice.assessment.conclusions.table import excludes_loss
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Row
 from lab.advice.assessment.program_result import ProgramRow
 from lab.advice.assessment.rendering import folding, phrases, programs, steps
 from lab.advice.assessment.rendering.causes import cause_line
 from lab.advice.assessment.rendering.drawings import timeline_figure
 from lab.advice.assessment.rendering.privacy import report_command
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Candidate, Row
+from lab.advice.assessment.result import Candidate
 from lab.stages.results.formatting import NOTHING, count
 
 _EVENT: Final = Column("event", kind="event")

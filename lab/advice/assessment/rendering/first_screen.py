@@ -9,9 +9,10 @@ from lab.advice.assessment.conclusions.programs import program_table
 from lab.advice.assessment.conclusions.risks import RiskLevel, candidate_risks, findings_beyond_runs, worst_risk_level
 from lab.advice.assessment.conclusions.table import Table
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
+from lab.advice.assessment.event_result import VALID, Row
 from lab.advice.assessment.program_result import ProgramResult
 from lab.advice.assessment.rendering import summary
-from lab.advice.assessment.result import VALID, Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 
 _TONES: Final[dict[RiskLevel, Tone]] = {
     RiskLevel.FAILS: "invalid",

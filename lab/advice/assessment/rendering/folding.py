@@ -7,9 +7,10 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.advice.assessment.conclusions.downtime import service_stop
 from lab.advice.assessment.conclusions.table import Result, row_result
+from lab.advice.assessment.event_result import Row
 from lab.advice.assessment.program_result import ProgramResult
 from lab.advice.assessment.rendering.downtimes import wait_text
-from lab.advice.assessment.result import Candidate, Row
+from lab.advice.assessment.result import Candidate
 
 FEWEST_FOLDED: Final = 4
 """Fewer rows that have passed take hardly more room than the line that would stand for them."""

@@ -10,17 +10,9 @@ from checkers.facts.service.group_outages import GroupOutage
 from checkers.text.formatting import listed, many, sentence
 from lab.advice.assessment.conclusions.downtime import Stop, service_stop, summarize_downtime
 from lab.advice.assessment.conclusions.table import Result, Table, excludes_loss, row_result
+from lab.advice.assessment.event_result import CONSUMERS, NOT_TRIED, PRODUCERS, Row
 from lab.advice.assessment.rendering.downtimes import notable_recovery_s, samples_text
-from lab.advice.assessment.result import (
-    CONSUMERS,
-    NOT_TRIED,
-    PRODUCERS,
-    Assessment,
-    Candidate,
-    Change,
-    ExpectedCost,
-    Row,
-)
+from lab.advice.assessment.result import Assessment, Candidate, Change, ExpectedCost
 from lab.advice.findings.forecast import SERVICE_TEXT, Forecast
 from lab.stages.results.formatting import NOTHING, cell, count
 

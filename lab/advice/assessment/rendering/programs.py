@@ -7,10 +7,11 @@ from typing import Final
 from checkers.document.blocks import Tone
 from checkers.text.formatting import listed, many
 from lab.advice.assessment.conclusions.programs import ProgramTable, program_table
+from lab.advice.assessment.event_result import Row
 from lab.advice.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow
 from lab.advice.assessment.rendering.downtimes import WITHOUT_FAULTS
 from lab.advice.assessment.rendering.phrases import events_phrase, shown_row, when_clause
-from lab.advice.assessment.result import Candidate, Row
+from lab.advice.assessment.result import Candidate
 from lab.stages.results.formatting import NOTHING, cell, count
 
 TITLE: Final = "Your programs"

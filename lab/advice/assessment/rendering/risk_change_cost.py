@@ -21,21 +21,12 @@ from lab.advice.assessment.conclusions.tradeoff import (
     count_remaining_known_losses,
     main_steps,
 )
+from lab.advice.assessment.event_result import CONSUMERS, NOT_TRIED, PRODUCERS, VALID, Row
 from lab.advice.assessment.rendering import programs, steps, summary
 from lab.advice.assessment.rendering.differences import application_changes, cluster_changes
 from lab.advice.assessment.rendering.downtimes import wait_text
 from lab.advice.assessment.rendering.phrases import NAMED, events_phrase
-from lab.advice.assessment.result import (
-    CONSUMERS,
-    NOT_TRIED,
-    PRODUCERS,
-    VALID,
-    AdviceStep,
-    Assessment,
-    Candidate,
-    Row,
-    Worse,
-)
+from lab.advice.assessment.result import AdviceStep, Assessment, Candidate, Worse
 from lab.stages.results.formatting import cell, count
 from lab.stages.results.spread import Difference, milliseconds
 

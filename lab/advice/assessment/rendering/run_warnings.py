@@ -3,7 +3,8 @@
 from typing import Final
 
 from checkers.results.result_warnings import ResultWarning, WarningKind
-from lab.advice.assessment.result import Assessment, Candidate, Row, assessment_footnotes
+from lab.advice.assessment.event_result import Row
+from lab.advice.assessment.result import Assessment, Candidate, assessment_footnotes
 
 TITLE: Final = "Remarks on the runs"
 

@@ -9,6 +9,7 @@ from checkers.document.terminal import screen_width, to_terminal
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.advice.assessment.conclusions.table import row_result
+from lab.advice.assessment.event_result import Row
 from lab.advice.assessment.rendering import first_screen, phrases, programs, run_warnings, summary
 from lab.advice.assessment.rendering.advice import brief_advice_blocks
 from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists
@@ -17,7 +18,7 @@ from lab.advice.assessment.rendering.document import background_sections, result
 from lab.advice.assessment.rendering.event_tables import program_blocks
 from lab.advice.assessment.rendering.risk_change_cost import three_lines
 from lab.advice.assessment.rendering.screen_table import cause_texts, events_table
-from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.assessment.result import Assessment, Candidate
 
 FILES_NAMED: Final = 6
 

@@ -5,10 +5,11 @@ from typing import Final
 
 from checkers.document.blocks import Group, Items, Table
 from checkers.text.formatting import listed
+from lab.advice.assessment.event_result import CONSUMERS, NOT_TRIED, PRODUCERS, Row
 from lab.advice.assessment.rendering import phrases
 from lab.advice.assessment.rendering.causes import cause_line
 from lab.advice.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
-from lab.advice.assessment.result import CONSUMERS, NOT_TRIED, PRODUCERS, Candidate, Row
+from lab.advice.assessment.result import Candidate
 from lab.stages.results.formatting import cell
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")

@@ -14,9 +14,10 @@ from lab.advice.assessment.conclusions.advice import (
 )
 from lab.advice.assessment.conclusions.known_losses import losses_avoided_by_advice
 from lab.advice.assessment.conclusions.tradeoff import Duplicates, added_duplicates
+from lab.advice.assessment.event_result import NOT_TRIED, Row
 from lab.advice.assessment.rendering.known_losses import step_defect_texts
 from lab.advice.assessment.rendering.phrases import NAMED, advice_text, events_phrase, quoted, when_clause
-from lab.advice.assessment.result import NOT_TRIED, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row
+from lab.advice.assessment.result import AdviceStep, Candidate, Change, ExpectedCost, Goal
 from lab.advice.events.added_defects import defects_phrase
 from lab.advice.findings.forecast import Service
 from lab.stages.results.formatting import cell

@@ -15,18 +15,12 @@ from lab.advice.assessment.conclusions.verdict import (
     candidate_standing,
     headline_facts,
 )
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Row
 from lab.advice.assessment.rendering import run_warnings
 from lab.advice.assessment.rendering.known_losses import defect_texts, unavoidable_loss_texts, upgrade_texts
 from lab.advice.assessment.rendering.phrases import events_phrase, quoted, when_clause
 from lab.advice.assessment.rendering.steps import effect_paragraph
-from lab.advice.assessment.result import (
-    CONSUMERS,
-    PRODUCERS,
-    Assessment,
-    Candidate,
-    Goal,
-    Row,
-)
+from lab.advice.assessment.result import Assessment, Candidate, Goal
 from lab.advice.events import untried
 from lab.advice.findings.finding import Finding
 from lab.plan.settings.formats.text_files import places_text

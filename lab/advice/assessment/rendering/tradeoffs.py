@@ -6,8 +6,9 @@ from typing import Final
 from checkers.text.formatting import listed, many
 from lab.advice.assessment.conclusions.downtime import summarize_downtime
 from lab.advice.assessment.conclusions.table import Result, Table, row_result
+from lab.advice.assessment.event_result import PRODUCERS, Row
 from lab.advice.assessment.rendering.phrases import NAMED
-from lab.advice.assessment.result import PRODUCERS, Candidate, Row
+from lab.advice.assessment.result import Candidate
 from lab.advice.assessment.trials.latency_cost import LIMITS, LatencyCost
 from lab.stages.results.formatting import NOTHING, cell
 from lab.stages.results.spread import SEND_FIGURES, Spread

@@ -12,8 +12,10 @@ from typing import Final
 from checkers.declarations.remedy import SPREAD, Remedy, combined, is_of_topology
 from checkers.results.reasons import SentenceKind
 from checkers.text.formatting import joined, listed
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.cluster_variant import Changes, Variant
-from lab.advice.assessment.result import INVALID, VALID, Advice, Change
+from lab.advice.assessment.event_result import INVALID, VALID
+from lab.advice.assessment.result import Change
 from lab.advice.assessment.trials.outcomes import lost_count, may_hide_loss, needs_advice, removed_by_limit
 from lab.advice.assessment.trials.row_reasons import failed_check_clauses, reason_text
 from lab.advice.events.claimed_advice import advice_for, all_remedies, fewest_promising, stops_sends, with_service

@@ -9,7 +9,8 @@ from typing import Final, Protocol
 
 from checkers.declarations.remedy import SPREAD, ChangeKind, Remedy
 from lab.advice.assessment.cluster_variant import Changes, Variant
-from lab.advice.assessment.result import Goal, Row
+from lab.advice.assessment.event_result import Row
+from lab.advice.assessment.result import Goal
 from lab.advice.assessment.trials.advice import AdviceSearch, VariantRun
 from lab.advice.assessment.trials.event_cells import EventCell
 from lab.advice.assessment.trials.outcomes import needs_advice

@@ -10,7 +10,8 @@ from checkers.declarations.remedy import MODE, ChangeKind, Remedy, combined, is_
 from checkers.text.formatting import sentence
 from lab.advice.advisors import advisor_named, advisor_of
 from lab.advice.assessment.cluster_variant import Changes, Variant
-from lab.advice.assessment.result import NOT_TRIED, VALID, AdviceStep, Candidate, Change, ExpectedCost, Goal, Row
+from lab.advice.assessment.event_result import NOT_TRIED, VALID, Row
+from lab.advice.assessment.result import AdviceStep, Candidate, Change, ExpectedCost, Goal
 from lab.advice.assessment.trials.advice_runs import COST_OF_COPIES, COST_OF_DISK
 from lab.advice.assessment.trials.candidate_runs import CandidateRuns
 from lab.advice.assessment.trials.event_cells import EventCell

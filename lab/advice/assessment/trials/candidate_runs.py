@@ -11,12 +11,8 @@ from typing import Any, Final
 from lab.advice.advisors import advisor_of
 from lab.advice.assessment.audited_rows import AuditedRows
 from lab.advice.assessment.cluster_variant import SEED, Variant, baseline_variant
-from lab.advice.assessment.result import (
-    CONSUMERS,
-    PRODUCERS,
-    Goal,
-    Row,
-)
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Row
+from lab.advice.assessment.result import Goal
 from lab.advice.assessment.trials.advice_runs import AdviceRuns
 from lab.advice.assessment.trials.costs import Work, expected_run_s, needs_all_cpus, run_demand, runs_at_once
 from lab.advice.assessment.trials.event_cells import EventCell

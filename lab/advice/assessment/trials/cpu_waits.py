@@ -7,7 +7,7 @@ import msgspec
 
 from checkers.results.reasons import SentenceKind, texts_of
 from checkers.results.summary import Interval
-from lab.advice.assessment.result import INVALID, VALID, Span
+from lab.advice.assessment.event_result import INVALID, VALID, Span
 from lab.advice.assessment.trials.downtimes import longest_interval, unexplained_gap_s
 from lab.advice.events.observed import ObservedFault, observed_in
 from lab.batch.suite_cells import CellRun

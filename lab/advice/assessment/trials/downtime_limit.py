@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from checkers.checks.service.recovery_time import leaves_bound_undecided
 from checkers.results.summary import Interval, outage_text
-from lab.advice.assessment.result import CONSUMERS, VALID, Row
+from lab.advice.assessment.event_result import CONSUMERS, VALID, Row
 from lab.advice.assessment.trials.operator_steps import has_waited_for_promotion
 from lab.advice.events.event import Event
 from lab.advice.events.observed import ObservedFault

@@ -6,7 +6,7 @@ from typing import Final
 from checkers.facts.service.downtime import downtime_of
 from checkers.facts.service.group_outages import GroupOutage
 from checkers.results.summary import Interval, Onset, further_outages, onset_of_record, time_away, worst_recovery
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, FurtherOutage, Row
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, FurtherOutage, Row
 from lab.advice.events.event import Event, Victim
 from lab.advice.events.observed import Observed, ObservedFault
 from lab.apps.fault_steps.faults import OPERATOR

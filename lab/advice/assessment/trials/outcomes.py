@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from checkers.explanation.consumer_explanations import BY_LIMIT
-from lab.advice.assessment.result import CONSUMERS, INVALID, PRODUCERS, UNKNOWN
+from lab.advice.assessment.event_result import CONSUMERS, INVALID, PRODUCERS, UNKNOWN
 from lab.advice.events.event import Event
 from lab.advice.events.observed import ObservedFault, observed_in
 from lab.advice.findings.forecast import Failure

@@ -8,8 +8,9 @@ from typing import Final
 
 from checkers.text.passwords import masked_command
 from lab.advice.assessment.cluster_variant import SEED
+from lab.advice.assessment.event_result import VALID, Result, Row
 from lab.advice.assessment.program_result import CONSUMER_START, ProgramResult, ProgramRow, Programs
-from lab.advice.assessment.result import VALID, Candidate, Result, Row
+from lab.advice.assessment.result import Candidate
 from lab.advice.assessment.trials.candidate_runs import INTERRUPTED, SAMPLE_SEED, CandidateRuns, Gate
 from lab.advice.assessment.trials.program_rows import (
     finding_paragraph,

@@ -8,7 +8,7 @@ from checkers.facts.machine.cpu_waits import processor_wait_text
 from checkers.results.reasons import SentenceKind, texts_of
 from checkers.results.summary import RecoveryState
 from checkers.text.formatting import many
-from lab.advice.assessment.result import REACHES_BACK, VALID
+from lab.advice.assessment.event_result import REACHES_BACK, VALID
 from lab.advice.assessment.trials.outcomes import (
     Faults,
     clients_that_waited,

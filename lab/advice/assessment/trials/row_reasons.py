@@ -6,7 +6,7 @@ from typing import Final
 from checkers.check_catalogue import meaning_of
 from checkers.results.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.text.formatting import first_clause
-from lab.advice.assessment.result import INVALID
+from lab.advice.assessment.event_result import INVALID
 from lab.advice.assessment.trials.outcomes import (
     lost_count,
 )

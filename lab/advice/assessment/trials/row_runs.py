@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from lab.advice.assessment.result import INVALID, VALID
+from lab.advice.assessment.event_result import INVALID, VALID
 from lab.advice.assessment.trials.advice import VariantRun
 from lab.advice.assessment.trials.cpu_waits import (
     correct_downtimes,

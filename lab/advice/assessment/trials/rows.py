@@ -12,7 +12,7 @@ from checkers.history.lab_events import STALLED_METRIC
 from checkers.results.fault_row import parse_fault_rows
 from checkers.results.reasons import SentenceKind, distinct_sentences, texts_of
 from checkers.results.summary import Interval, worst_recovery
-from lab.advice.assessment.result import (
+from lab.advice.assessment.event_result import (
     INVALID,
     NOT_TRIED,
     PRODUCERS,

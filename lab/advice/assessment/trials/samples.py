@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, VALID, Measurement, Row
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, VALID, Measurement, Row
 from lab.advice.assessment.trials.downtimes import longest_interval
 from lab.advice.events.event import Event
 from lab.advice.findings.forecast import Failure

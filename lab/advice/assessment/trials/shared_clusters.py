@@ -15,7 +15,7 @@ from checkers.results.fault_row import FaultRow, parse_fault_rows
 from checkers.results.summary import worst_recovery
 from checkers.text.formatting import many
 from lab.advice.assessment.cluster_variant import Variant
-from lab.advice.assessment.result import INVALID, VALID
+from lab.advice.assessment.event_result import INVALID, VALID
 from lab.advice.assessment.trials.downtimes import unexplained_gap_s
 from lab.advice.assessment.trials.outcomes import lost_count
 from lab.advice.assessment.trials.rows import downtime_of_faults, examine_evidence

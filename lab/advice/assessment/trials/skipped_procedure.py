@@ -5,7 +5,7 @@ from typing import cast
 
 from checkers.declarations.claims import ReturnProcedure
 from checkers.text.formatting import listed
-from lab.advice.assessment.result import INVALID, VALID, RowVerdict, WithoutProcedure
+from lab.advice.assessment.event_result import INVALID, VALID, RowVerdict, WithoutProcedure
 from lab.advice.assessment.trials.outcomes import lost_count
 from lab.advice.assessment.trials.row_runs import RowRun
 from lab.stages.results.known_defects import category_noun_of

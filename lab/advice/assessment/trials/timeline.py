@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 
 from checkers.results.summary import Cause
-from lab.advice.assessment.result import Span, Timeline
+from lab.advice.assessment.event_result import Span, Timeline
 from lab.advice.events.observed import observed_in
 from lab.stages.results.outcome import Outcome
 

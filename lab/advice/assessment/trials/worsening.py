@@ -6,17 +6,8 @@ from typing import Final
 from checkers.declarations.claims import Claims
 from checkers.results.summary import Interval, outage_text
 from checkers.text.formatting import many
-from lab.advice.assessment.result import (
-    CONSUMERS,
-    INVALID,
-    NOT_TRIED,
-    PRODUCERS,
-    VALID,
-    ExpectedCost,
-    Row,
-    Worse,
-    Worsening,
-)
+from lab.advice.assessment.event_result import CONSUMERS, INVALID, NOT_TRIED, PRODUCERS, VALID, Row
+from lab.advice.assessment.result import ExpectedCost, Worse, Worsening
 from lab.advice.events.event import Event
 from lab.advice.events.forecasts import forecast_of
 from lab.advice.findings.forecast import Failure

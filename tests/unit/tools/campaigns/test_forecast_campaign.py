@@ -9,7 +9,7 @@ import pytest
 
 from checkers.facts.service.group_outages import GroupOutage
 from lab.advice.assessment.contradictions import Contradiction, find_contradiction, measured_service
-from lab.advice.assessment.result import CONSUMERS, Result
+from lab.advice.assessment.event_result import CONSUMERS, Result
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.discovery.shipped_examples import example_files
 from lab.advice.findings.forecast import Failure, Forecast, Loss, Service

@@ -16,9 +16,10 @@ from lab.advice.assessment.assess import carry_out_assessment
 from lab.advice.assessment.chosen_candidates import read_candidates
 from lab.advice.assessment.cluster_variant import common_load
 from lab.advice.assessment.conclusions.verdict import headline_facts
+from lab.advice.assessment.event_result import Result
 from lab.advice.assessment.progress import Stage
 from lab.advice.assessment.request import Request
-from lab.advice.assessment.result import Goal, Result
+from lab.advice.assessment.result import Goal
 from lab.advice.assessment.trials.latency_cost import CALM_SENDS
 from lab.advice.assessment.trials.shared_clusters import examine_shared_run, extract_part
 from lab.advice.discovery.reading import read_configuration

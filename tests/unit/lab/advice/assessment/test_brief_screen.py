@@ -6,8 +6,9 @@ from pathlib import Path
 import pytest
 
 from checkers.results.summary import Cause
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.rendering import render_text
-from lab.advice.assessment.result import Advice, AdviceStep, Exposure, Goal
+from lab.advice.assessment.result import AdviceStep, Exposure, Goal
 from lab.advice.config_parsing.editing import ManualStep, StepKind
 from lab.advice.patches.patch import Patch
 from lab.systems.registry import driver_named

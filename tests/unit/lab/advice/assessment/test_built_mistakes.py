@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.declarations.claims import Claims
-from lab.advice.assessment.result import Result
+from lab.advice.assessment.event_result import Result
 from lab.advice.assessment.trials.rows import build_row
 from lab.errors import SetupError
 from lab.plan.node_values import first_with_same_id, number_of

@@ -4,12 +4,13 @@ from dataclasses import replace
 
 import pytest
 
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.conclusions.comparison import differences, recommendation
 from lab.advice.assessment.conclusions.verdict import headline_facts
+from lab.advice.assessment.event_result import REACHES_BACK
 from lab.advice.assessment.rendering import render_html, render_markdown, render_text
 from lab.advice.assessment.rendering.comparison import CHOICE, comparison_lists
 from lab.advice.assessment.rendering.summary import closing_lists, headline
-from lab.advice.assessment.result import REACHES_BACK, Advice
 from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessment, candidate, cured, exposure, row_with
 
 KEPT = (cured(LOSING), cured(UNSYNCED))

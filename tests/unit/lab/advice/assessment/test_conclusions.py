@@ -5,11 +5,13 @@ from dataclasses import replace
 import pytest
 
 from checkers.declarations.claims import Claims
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.conclusions.advice import AdviceState, advice_state, advice_steps, step_effect
 from lab.advice.assessment.conclusions.downtime import Downtime, summarize_downtime
 from lab.advice.assessment.conclusions.table import Harm, Result, Table, classify_harm, row_result
 from lab.advice.assessment.conclusions.verdict import Standing, VerdictReason, candidate_standing, headline_facts
-from lab.advice.assessment.result import PRODUCERS, Advice, Change
+from lab.advice.assessment.event_result import PRODUCERS
+from lab.advice.assessment.result import Change
 from tests.assessments import (
     FLUSH,
     LOSING,

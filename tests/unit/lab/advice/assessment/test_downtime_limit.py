@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.advice.assessment.result import CONSUMERS
+from lab.advice.assessment.event_result import CONSUMERS
 from lab.advice.assessment.trials.downtime_limit import apply_downtime_limit
 from lab.advice.events.observed import ObservedFault
 from lab.errors import SetupError

@@ -12,7 +12,8 @@ from checkers.declarations.claims import Claims
 from checkers.history.meta import Gates
 from lab.advice.assessment.cluster_variant import LIGHT_LOAD, Variant
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
-from lab.advice.assessment.result import Assessment, Candidate, Row
+from lab.advice.assessment.event_result import Row
+from lab.advice.assessment.result import Assessment, Candidate
 from lab.advice.assessment.trials.rows import build_row
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.events.evidence import Gap, missing_proof

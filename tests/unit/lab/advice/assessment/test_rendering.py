@@ -6,12 +6,13 @@ from pathlib import Path
 import pytest
 
 from checkers.results.result_warnings import ResultWarning, WarningKind
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.chosen_candidates import read_candidates
 from lab.advice.assessment.rendering import render_html, render_markdown, render_text, write_page
 from lab.advice.assessment.rendering.phrases import shown_row
 from lab.advice.assessment.rendering.summary import condition_texts, loss_stall_and_advice_texts, verdict_text
 from lab.advice.assessment.rendering.tradeoffs import tradeoff_lines
-from lab.advice.assessment.result import Advice, Change, Worse, Worsening
+from lab.advice.assessment.result import Change, Worse, Worsening
 from lab.advice.config_parsing.configuration import Location
 from lab.stages.results.spread import Spread
 from tests.assessments import (

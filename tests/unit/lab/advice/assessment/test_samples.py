@@ -11,10 +11,10 @@ from lab.advice.assessment.cluster_variant import COMMON_LOAD
 from lab.advice.assessment.conclusions.downtime import longest_wait
 from lab.advice.assessment.conclusions.programs import program_table
 from lab.advice.assessment.conclusions.tradeoff import advice_cost
+from lab.advice.assessment.event_result import CONSUMERS, PRODUCERS, Result
 from lab.advice.assessment.program_result import ProgramResult, ProgramRow
 from lab.advice.assessment.rendering import render_html, render_markdown, render_text
 from lab.advice.assessment.rendering.risk_change_cost import three_lines
-from lab.advice.assessment.result import CONSUMERS, PRODUCERS, Result
 from lab.advice.assessment.trials.candidate_runs import CandidateRuns, Gate
 from lab.advice.assessment.trials.cpu_waits import subtract_cpu_waits
 from lab.advice.assessment.trials.program_rows import merge_samples

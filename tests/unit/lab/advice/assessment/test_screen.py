@@ -7,13 +7,13 @@ import pytest
 
 from checkers.results.summary import Cause
 from lab.advice.assessment.conclusions.advice import AdviceState, advice_state
+from lab.advice.assessment.event_result import Timeline
 from lab.advice.assessment.progress import Progress, RowProgress, Stage
 from lab.advice.assessment.rendering import first_screen, render_markdown, render_text
 from lab.advice.assessment.rendering.differences import Hunk, change_hunks, differing_settings
 from lab.advice.assessment.rendering.folding import worst_first
 from lab.advice.assessment.rendering.live import LiveTable, progress_lines
 from lab.advice.assessment.rendering.opening import opening_lines
-from lab.advice.assessment.result import Timeline
 from lab.advice.assessment.trials.timeline import build_timeline
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.events.row_evidence import Evidence, EvidenceKind

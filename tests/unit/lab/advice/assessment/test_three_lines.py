@@ -9,10 +9,12 @@ import pytest
 
 from checkers.facts.service.group_outages import GroupOutage
 from checkers.results.summary import Cause
+from lab.advice.assessment.advised_changes import Advice
 from lab.advice.assessment.conclusions.downtime import Stop, service_stop
 from lab.advice.assessment.conclusions.programs import program_table
 from lab.advice.assessment.conclusions.risks import RiskLevel, worst_risk_level
 from lab.advice.assessment.conclusions.tradeoff import Duplicates, added_duplicates, advice_benefit, advice_cost
+from lab.advice.assessment.event_result import OtherRun
 from lab.advice.assessment.program_result import ProgramResult, ProgramRow
 from lab.advice.assessment.rendering import render_html, render_markdown, render_text
 from lab.advice.assessment.rendering.causes import cause_line
@@ -21,7 +23,7 @@ from lab.advice.assessment.rendering.first_screen import headline_tone, verdict_
 from lab.advice.assessment.rendering.folding import compared_rows, folded_rows
 from lab.advice.assessment.rendering.privacy import redact
 from lab.advice.assessment.rendering.risk_change_cost import three_lines
-from lab.advice.assessment.result import Advice, AdviceStep, Goal, OtherRun
+from lab.advice.assessment.result import AdviceStep, Goal
 from lab.advice.assessment.trials.latency_cost import LatencyCost
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.events.event import Victim

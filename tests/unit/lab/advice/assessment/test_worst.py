@@ -11,8 +11,8 @@ from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.advice.assessment.conclusions.downtime import service_stop
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
+from lab.advice.assessment.event_result import Result
 from lab.advice.assessment.rendering.screen import render_text
-from lab.advice.assessment.result import Result
 from lab.advice.assessment.trials.rows import build_row, examine_evidence
 from lab.advice.events.catalogue import EVENTS
 from lab.apps.fault_steps.faults import OPERATOR
