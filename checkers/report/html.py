@@ -317,7 +317,9 @@ def _listed_as(folder: Path | None) -> str:
     if folder is None:
         return ""
     folder = folder.resolve()
-    is_listed = (folder.parent.parent / "latest").is_symlink() and folder.parent.name != "up"  # as `run_folders` has it
+    runs = folder.parent.parent
+    # The index is written after the first report, but not for the clusters of pytest, whose folders are in "up".
+    is_listed = (runs / "index.html").is_file() or ((runs / "latest").is_symlink() and folder.parent.name != "up")
     return f"{folder.parent.name}/{folder.name}" if is_listed else ""
 
 

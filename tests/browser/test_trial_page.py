@@ -65,7 +65,7 @@ def test_the_index_names_the_programs_and_counts_what_they_never_handled(tmp_pat
     reported(tmp_path / "up" / "first", shipped="adef")
     typed("lab", "runs", "--out", str(tmp_path))
     page = open_page(tmp_path / "index.html", java_script_enabled=False)
-    expect(page.get_by_role("link")).to_have_text("up/first (shop.py, bill.py, ship.py)")
+    expect(page.locator("td a")).to_have_text("up/first (shop.py, bill.py, ship.py)")
     assert page.locator("td").nth(1).inner_text().split("\n") == ["invalid", "2 never handled"]
 
 

@@ -111,7 +111,7 @@ def test_a_program_is_tried_without_a_line_of_python(tmp_path: Path) -> None:
     options += ("--plan", with_few_polls(tmp_path), "--time-limit", "10s", "--out", str(tmp_path))
     tried = [sys.executable, "-m", "lab", "try", *options, "--", *service]
     done = subprocess.run([*tried, "100000"], cwd=ROOT, capture_output=True, text=True, check=False)
-    assert (done.returncode, done.stdout[:11]) == (0, "valid: all "), done.stdout + done.stderr
+    assert (done.returncode, "\nvalid: all " in done.stdout) == (0, True), done.stdout + done.stderr
     assert re.search(r"\d s +kill of the leader broker-\S+ +\S", done.stdout)
     if THOROUGH:  # tests/unit/lab/apps/programs/test_trial.py shows the same without a cluster
         done = subprocess.run([*tried, "10"], cwd=ROOT, capture_output=True, text=True, check=False)

@@ -44,6 +44,8 @@ JUDGE_NO_PLAN = {
     "brokerlab.check",
 }
 
+WITH_SCREEN_OF_RUN = ("replay", "check", "check --checker", "report", "report --checker", "scenario", "down")
+
 
 @pytest.fixture(scope="module")
 def case_of(tmp_path_factory):
@@ -73,6 +75,8 @@ def test_a_cell_agrees_with_lab_run(row, column, case_of, tmp_path, monkeypatch)
         own_verdict = next(tmp_path.rglob("verdict.json"), None)  # some rows test the model broker
         remarks = (json.loads(own_verdict.read_text()) if own_verdict else case.stored)["remarks"]
         assert remarks
+        if row in WITH_SCREEN_OF_RUN:  # its page and `lab show` have the others
+            remarks = [one for one in remarks if not one["figures"] and one["kind"] not in ("system", "prolonged")]
         files = (*tmp_path.glob("runs/*-compared-*.html"), *tmp_path.glob("runs/suite.html"), *tmp_path.glob("*/*.md"))
         pages = [markdown_text(page.read_text()) for page in files]
         printed = " ".join(" ".join([answer.text, *pages]).split())  # a table leaves most remarks to its page

@@ -3,8 +3,10 @@
 import json
 from dataclasses import replace
 
+from checkers.history.builder import load_history
 from checkers.programs.result import NOT_TRIED, ProgramFinding
 from checkers.report.first_screen import UNTESTED, WORDS
+from checkers.report.html import render_html
 from checkers.results.verdict import Severity
 from lab.apps.background.trial import Application, checked_trial
 from lab.cli.screens import trial_screen
@@ -13,6 +15,7 @@ from lab.cli.screens.result_faults import fault_lines
 from lab.cli.screens.trial_screen import trial_text
 from lab.cli.trial_plan import planned_trial
 from lab.plan.planfile import tables_text
+from lab.recording.rundir import RunDir
 from lab.stages.checking.options import RunOptions
 from lab.stages.results.stored_verdict import summary_of
 from tests.model.application import GIVES_UP, REPORTS_FAILED_SENDS, TOPIC, Shop
@@ -56,7 +59,8 @@ def test_a_loss_names_its_keys(tmp_path):
 def test_screen_and_page_have_the_loss_of_the_json_and_what_to_change(tmp_path):
     trial, text = tried(tmp_path, REPORTS_FAILED_SENDS)
     result = json.loads(trial.verdict_json)
-    top = summary_text(trial.report.read_text())
+    folder = RunDir(trial.report.parent)
+    top = summary_text(render_html(trial.judged, load_history(folder.history), folder.path))
     assert f"{result['verdict']}: {result['lost']} of {result['acknowledged']} " in text
     assert f"acknowledged {result['acknowledged']:,} of them lost {result['lost']:,}" in top
     assert "Wait for the result of each send" in text

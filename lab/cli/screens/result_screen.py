@@ -30,8 +30,9 @@ from lab.stages.results.outcome import decode_outcome
 from lab.stages.results.stored_verdict import summary_of
 lazy from lab.stages.results.expectation import is_expected, unmet_text
 
-REASON_ROWS: Final = 8
-"""The reasons that name no cause are left to `lab show` once all reasons have filled so many rows."""
+REASONS_SHOWN: Final = 6
+"""After so many reasons, those that name no cause are left to `lab show`."""
+FIRST_REASON_ROWS: Final = 8
 SENTENCE_ROWS: Final = 5
 SENTENCE_END: Final = re.compile(r"(?<=\w\.) ")
 COLOUR: Final = {Validity.VALID: "green", Validity.UNKNOWN: "yellow", Validity.INVALID: "red"}
@@ -152,16 +153,13 @@ def _reason_lines(reasons: Sequence[Sentence], screen: Screen) -> tuple[list[str
     """Return the lines of the reasons, and the reasons for which there is no room. A cause is never shortened or left
     out. That other checks report the same loss is no further reason."""
     lines: list[str] = []
-    hidden: list[Sentence] = []
+    reasons = [reason for reason in reasons if reason.kind is not SentenceKind.CONSEQUENCES]
+    hidden = [reason for reason in reasons[REASONS_SHOWN:] if reason.kind not in _ALWAYS_SHOWN]
     for reason in sorted(reasons, key=lambda one: one.kind is SentenceKind.KNOWN_DEFECT):  # its log lines follow
         if reason.kind in _ALWAYS_SHOWN:
             lines += screen.wrapped(reason.text)
-        elif reason.kind is not SentenceKind.CONSEQUENCES:
-            shortened = _shortened(reason.text, screen, SENTENCE_ROWS if lines else REASON_ROWS)
-            if hidden or len(lines) + len(shortened) > REASON_ROWS:
-                hidden.append(reason)
-            else:
-                lines += shortened
+        elif not any(reason is other for other in hidden):
+            lines += _shortened(reason.text, screen, SENTENCE_ROWS if lines else FIRST_REASON_ROWS)
     return lines, hidden
 
 
