@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from checkers.history.builder import load_history
 from checkers.programs.result import NOT_TRIED, ProgramFinding
-from checkers.report.first_screen import UNTESTED, WORDS
+from checkers.report.first_screen import WORDS
 from checkers.report.html import render_html
 from checkers.results.verdict import Severity
 from lab.apps.background.trial import Application, checked_trial
@@ -56,15 +56,13 @@ def test_a_loss_names_its_keys(tmp_path):
     assert (" invalid: " in text, trial.figures.lost[0] in text) == (True, True)
 
 
-def test_screen_and_page_have_the_loss_of_the_json_and_what_to_change(tmp_path):
+def test_screen_and_page_have_the_loss_of_the_json(tmp_path):
     trial, text = tried(tmp_path, REPORTS_FAILED_SENDS)
     result = json.loads(trial.verdict_json)
     folder = RunDir(trial.report.parent)
     top = summary_text(render_html(trial.judged, load_history(folder.history), folder.path))
     assert f"{result['verdict']}: {result['lost']} of {result['acknowledged']} " in text
     assert f"acknowledged {result['acknowledged']:,} of them lost {result['lost']:,}" in top
-    assert "Wait for the result of each send" in text
-    assert top.index("Wait for the result of each send") < top.index(UNTESTED)
     assert len(top.split()) <= WORDS
 
 

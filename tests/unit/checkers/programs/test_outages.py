@@ -1,11 +1,18 @@
 """What an outage of the database convicts, and what a dead-letter queue excuses."""
 
+from dataclasses import replace
+
 import pytest
 
 from checkers.programs.judge import judge_programs
 from checkers.programs.observations import DeadLetters, Flow, Groups, Keys, LastKey, Membership, Pending, Start, Stop
+from checkers.programs.outages import OUTAGE_ADVICE
 from checkers.programs.recording import fault_observation
+from checkers.programs.result import ProgramFinding, ProgramsResult
+from checkers.report.first_screen import UNTESTED, first_screen
 from checkers.results.risk import Hit
+from checkers.results.summary import Summary
+from checkers.results.verdict import Severity
 from tests.unit.checkers.programs.recordings import fault, group, ns, produced, reading, recording
 
 KEYS = "abcdefgh"  # a is acknowledged at second 1
@@ -43,6 +50,15 @@ def test_a_consumer_that_commits_in_the_outage_fails_even_if_it_never_connects_a
     assert figures.never_handled == tuple(missing)
     assert list(figures.dropped.values()) == [len(met.split())]
     assert f"gave up {met} during the outage of the database" in findings["never-handled", "VIOLATION"]
+
+
+def test_the_page_has_the_cause_and_then_the_untested_change():
+    findings, _ = judged(BEFORE | AFTER)
+    finding = ProgramFinding("never-handled", Severity.VIOLATION, findings["never-handled", "VIOLATION"])
+    programs = ProgramsResult(findings=(replace(finding, advice=(OUTAGE_ADVICE,)),))
+    top = first_screen(Summary("invalid", passed=False, never_handled=2), programs=programs)
+    assert "during the outage of the database" in " ".join(top.next)
+    assert (top.edits, top.untested, top.more) == (((OUTAGE_ADVICE,),), UNTESTED, ())
 
 
 def test_a_consumer_that_hangs_without_a_commit_is_not_convicted():
