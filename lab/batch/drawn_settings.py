@@ -8,7 +8,9 @@ from msgspec.structs import asdict, replace
 from lab.batch.smaller_plans import LEAST_LOAD
 from lab.plan.plan import Plan, WrittenKeys
 
-TABLES: Final = ("simulation", "broker", "load", "nemesis", "cluster")
+TABLES: Final = ("simulation", "broker", "load", "drain", "nemesis", "cluster")
+FURTHER_KEYS: Final = (("cluster", "more_topics"), ("nemesis", "skip_missed"), ("drain", "consume_within"))
+"""A run fits `consume_within` to the load that remains."""
 
 
 class Key(NamedTuple):
@@ -38,7 +40,7 @@ def _can_go(key: Key) -> bool:
     """The numbers of clients and nodes are shrunk instead, and the way of a promotion decides what is promised."""
     if key.table == "load":
         return key.name not in (*LEAST_LOAD, "hosts")
-    return key.table in ("simulation", "broker") or key in (("cluster", "more_topics"), ("nemesis", "skip_missed"))
+    return key.table in ("simulation", "broker") or key in FURTHER_KEYS
 
 
 def with_values_of(base: Plan, keys: Collection[Key], plan: Plan) -> Plan:

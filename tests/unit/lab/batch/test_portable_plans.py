@@ -103,6 +103,7 @@ def test_only_drawn_settings_are_taken_back():
         "broker": own["broker"] | {"flushIntervalCommitLog": 50},
         "load": own["load"] | {"queues": 2, "clients": 4},
         "cluster": {"promote_by": "switch"},
+        "drain": {"consume_within": "60s"},
     }
     base, plan = build_plan(own, "base"), build_plan(drawn, "variant")
     plainest = with_values_of(base, next(key_sets(plan, base)), plan)
