@@ -279,11 +279,11 @@ def _select_by_keyword(word: str, reports: Sequence[RoleReport], rng: random.Ran
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
     if word in BROKER_COUNT_BY_KEYWORD:  # one, minority, majority, all
-        return _draw_brokers(word, brokers, rng)
+        return _draw_brokers(word, brokers if word == "all" else aimed_at(brokers), rng)
     if word in LEADER_SIDE_SIZE_BY_KEYWORD:  # leader-minority, leader-majority
         return _draw_leader_with_followers(word, in_each_group(brokers), rng)
     if word == LONGEST_LOG:
-        return _with_longest_log(brokers)
+        return _with_longest_log(aimed_at(brokers))
     if word == BUSY_CONSUMER:
         return _busiest_consumer(reports)
     if word == RESTARTED:
@@ -305,7 +305,12 @@ def _brokers(reports: Sequence[RoleReport]) -> list[RoleReport]:
 
 def _draw_one(reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
     """Return a list with one random report, or an empty list if there are none."""
-    return rng.sample(reports, min(1, len(reports)))
+    return rng.sample(aimed_at(reports), min(1, len(reports)))
+
+
+def aimed_at(reports: Sequence[RoleReport]) -> Sequence[RoleReport]:
+    """Return the nodes among which a fault chooses: those that are not spared, or all if a target has only others."""
+    return [report for report in reports if not report.is_spared] or reports
 
 
 def _busiest_consumer(reports: Sequence[RoleReport]) -> list[RoleReport]:

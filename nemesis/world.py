@@ -115,6 +115,7 @@ class RoleReport:
     hosted: Part | None = None  # what a broker is in a role that the brokers fill themselves, such as "controller"
     restarted_ns: int | None = None  # when its process was last started, unless that was its first start
     received: int = 0  # of a client host: the messages that its consumers have got so far
+    is_spared: bool = False  # faults aim at another group, and hit this broker only by a name or a plural
 
 
 class Processes(Protocol):

@@ -43,6 +43,8 @@ class GroupMeta(msgspec.Struct, frozen=True):
     partial: bool = False
     needed_replicas: int | None = None
     needed_roles: dict[str, int] = msgspec.field(default_factory=dict)
+    claims: Claims | None = None
+    """Set if its own settings promise something else than the cluster's claims, which hold for all groups."""
 
     @property
     def is_synced(self) -> bool:
@@ -82,6 +84,8 @@ class StartedSetting(msgspec.Struct, frozen=True):
     value: str
     source: str  # for people: "the default", "--set", or a file and a line
     role: str | None = None  # the only role that has this value
+    node: str | None = None  # the only node that has it
+    origin: str = ""  # "file" for a user's configuration file
 
 
 class Started(msgspec.Struct, frozen=True):
@@ -249,6 +253,10 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
         """Return what the system reports and guarantees."""
         return self.claims.abilities
 
+    def claims_of(self, group: GroupMeta) -> Claims:
+        """Return what an acknowledgement of one group promises, and the remedies for it."""
+        return group.claims or self.claims
+
     def unknown_abilities_text(self) -> str:
         """Return why the claims are only a guess; empty if they are not."""
         return self.why_claims_are_guessed
@@ -375,6 +383,11 @@ def _check_format(stated: _Format) -> None:
         raise NewerFormatError("the history uses features of a later version")
 
 
+def _with_typed_claims(group: Any) -> Any:
+    has_claims = isinstance(group, dict) and isinstance(group.get("claims"), dict)
+    return group | {"claims": with_typed_remedies(group["claims"])} if has_claims else group
+
+
 def parse_meta(value: Any) -> Meta:
     """Read the meta event's value; raises `MetaError`."""
     try:
@@ -382,6 +395,8 @@ def parse_meta(value: Any) -> Meta:
         value = upgraded_meta(value)
         if isinstance(value["claims"], dict):
             value = value | {"claims": with_typed_remedies(value["claims"])}
+        if isinstance(groups := value.get("groups"), dict):
+            value = value | {"groups": {name: _with_typed_claims(group) for name, group in groups.items()}}
         meta = msgspec.convert(value, Meta)
     except msgspec.ValidationError as error:
         raise MetaError(f"the meta event is malformed: {error}") from error

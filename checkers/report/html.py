@@ -169,7 +169,7 @@ def _run_properties(
 
 
 def _setting_text(setting: StartedSetting) -> str:
-    whose = f" on each {setting.role}" if setting.role else ""
+    whose = f" on {setting.node}" if setting.node else f" on each {setting.role}" if setting.role else ""
     return f"{setting.name}={setting.value}{whose} ({setting.source})"
 
 

@@ -10,8 +10,10 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.declarations.loss_bounds import Outlook
+from checkers.declarations.weakest_claims import weakest_claims
 from lab.advice.loss_bounds import hazards_of
 from lab.plan.system_names import ENTRIES, OWN_NODES, is_compose_file, is_system_file, system_named
+from lab.systems.interface.node_plans import distinct
 from lab.systems.registry import driver_of
 from lab.systems.system_files.claims import claims_of_promise
 lazy from checkers.declarations.claims import Claims
@@ -58,6 +60,13 @@ class Advisor:
     def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
         """Return `Driver.claims_without_server` with the whole `Outlook`: how much a failure can lose, which quorums
         the service needs, and the hazards of the settings. Raises ValueError and PlanError for wrong settings."""
+        if not plan.nodes:
+            return self._claims_of_equal_nodes(plan, values)
+        driver = driver_of(plan)
+        plans = distinct(one for of_group in driver.plans_of_groups(plan).values() for one in of_group)
+        return weakest_claims([self._claims_of_equal_nodes(one, driver.resolved_settings(one)) for one in plans])
+
+    def _claims_of_equal_nodes(self, plan: Plan, values: Resolved) -> Claims:
         driver = driver_of(plan)
         claims = driver.claims_without_server(plan, values)
         file = driver.system_file(plan)
@@ -97,7 +106,7 @@ class ShippedAdvisor(Advisor, ABC):
     def stated(self, values: Resolved) -> tuple[Promise, Outlook]:
         """Return the promise and the outlook of a topic. Raises ValueError for settings that cannot work."""
 
-    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+    def _claims_of_equal_nodes(self, plan: Plan, values: Resolved) -> Claims:
         promise, outlook = self.stated(values)
         return claims_of_promise(promise, plan, outlook)
 

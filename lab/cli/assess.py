@@ -11,6 +11,7 @@ lazy import msgspec
 from lab.cli.console import end, enter_namespace, out_option, parse_time
 from lab.cli.options.preparation import downloads_allowed, prepared_by
 from lab.cli.options.program_options import alias_option, reach_option, request_option, restart_option, seconds_of
+from lab.cli.options.run_options import simulated_option
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.hosts.kernel.netns import is_machine_root
 from lab.hosts.privileges.sudo_user import lab_command
@@ -55,6 +56,7 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
         replicas=asked["replicas"],
         mode=asked["mode"],
         zones=asked["zones"],
+        simulated=asked["simulated"],
         for_run=for_run,
         has_programs=bool(asked["producer"] or asked["consumers"]),
     )
@@ -135,6 +137,7 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 )
 @click.option("--no-advice", is_flag=True, help="Try only your settings, and search for no changes.")
 @click.option("--no-latency", is_flag=True, help="Do not measure the latency of the advice and of each candidate.")
+@simulated_option
 @click.option("--dry-run", is_flag=True, help="Print what was read and assumed; start nothing.")
 @click.option("--jobs", type=click.IntRange(1), metavar="N", help="Number of parallel runs; by default as many as fit.")
 @click.option("--scheduler", metavar="ADDRESS", help="Run on the machines of a Dask cluster.")

@@ -73,6 +73,7 @@ def _head_lines(configuration: Configuration, omitted: Sequence[Slot]) -> Iterat
         "Left out": [*configuration.left_out, *not_written],
     }
     yield f"# The cluster of {printable(configuration.name)}. Later changes to its files do not reach this plan."
+    yield '# A plan with files = "FOLDER" in [cluster], and without these settings, follows them.'
     for title, sentences in lists.items():
         if sentences:
             yield from ("#", f"# {title}:")

@@ -1,4 +1,4 @@
-"""Builds a test plan from a user's broker configuration files, for `lab new --from` and `lab run partitions FOLDER`.
+"""Builds a test plan from a user's broker configuration files, for `lab new --from` and `lab run PLAN FOLDER`.
 
 The cluster is the one that `lab assess` would build, and `lab new` adds an example fault. Nothing here needs the server
 or starts a container.
@@ -6,8 +6,6 @@ or starts a container.
 
 from collections.abc import Mapping
 from dataclasses import replace
-from functools import partial
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -16,30 +14,20 @@ from checkers.declarations.claims import Claims
 from lab.advice.advisors import advisor_of
 from lab.advice.assessment.added_settings import added_settings, origins_with_added
 from lab.advice.assessment.cluster_variant import BY_HAND, COMMON_LOAD, CONSUMERS, OWN_LOAD
-from lab.advice.assessment.weakest_topic import with_weakest_topic
 from lab.advice.config_parsing.configuration import Configuration
 from lab.advice.discovery.applied_options import mistake_source
-from lab.advice.discovery.reading import read_configuration
-from lab.advice.discovery.unread import shell_argument
 from lab.advice.events.catalogue import EVENTS
-from lab.advice.findings.forecast import Failure
 from lab.apps.fault_steps.faults import Step
 from lab.apps.fault_steps.program_steps import KILL_LEADER
 from lab.apps.fault_steps.target import Target
 from lab.errors import PlanError, SetupError
-from lab.plan.mistakes import ParsedToml
 from lab.plan.node_values import NO_FAILOVER
 from lab.plan.plan import Plan
 from lab.plan.planfile import without_consumers
-from lab.plan.settings.assignments import slots_in
 from lab.plan.settings.resolved import Resolved
-from lab.plan.shipped_plans import find_plan
-from lab.plan.spellings import as_meant
-from lab.plan.toml_reader import read_source
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import plan_to_show
 from lab.stages.checking.cpu_savings import cpu_savings
-from lab.stages.checking.options import RunOptions, apply_options
 from lab.stages.checking.remedied import with_changes
 from lab.stages.checking.slow_consumers import BACKLOG_S, backlog_load
 from lab.systems.registry import driver_of
@@ -63,19 +51,19 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     The result has all tables of a plan apart from its name, and sentences about what was added. Raises PlanError.
     """
     tables = {**RUN, **configuration.tables}
-    tables["load"] = _add_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
+    tables["load"] = add_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
     plan = _parse_plan(tables, configuration)
     driver = driver_of(plan)
     if driver.survey is not None:
         return replace(configuration, tables=tables | {"fault": [PLAIN_KILL]})
 
-    tables["load"] = _add_defaults(tables["load"], advisor_of(plan).usual_load(plan))
+    tables["load"] = add_defaults(tables["load"], advisor_of(plan).usual_load(plan))
     tables = _add_consumers(tables, configuration)
     plan = _parse_plan(tables, configuration)
     settings = driver.resolved_settings(plan, configuration.value_origins)
     claims = _claims(plan, settings)
     if claims.successor == "by-hand":
-        tables["cluster"] = _add_defaults(tables["cluster"], BY_HAND)
+        tables["cluster"] = add_defaults(tables["cluster"], BY_HAND)
     assumed = [*configuration.assumed]
     if claims.consuming_removes and plan.load.consumers and plan.load.rate:
         tables = _slow_down_consumers(tables, plan, claims)
@@ -96,43 +84,15 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     )
 
 
-def tables_with_files(path: Path, options: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
-    """Return the tables of a plan without its faults, for the cluster of `options.files`. Raises PlanError."""
-    configuration = configuration_with_files(path, options)
-    others = replace(options, system=None, version=None, mode=None, replicas=None, settings=())
-    return apply_options(configuration.tables, others), mistake_source(configuration)
+def elects_leaders(runnable: Configuration) -> bool:
+    """Return whether a `runnable_configuration` replaces a leader without an operator. For a compose file, only a start
+    tells that. Raises PlanError."""
+    plan = _parse_plan(runnable.tables, runnable)
+    driver = driver_of(plan)
+    return driver.survey is None and _claims(plan, driver.resolved_settings(plan, runnable.value_origins)).fails_over
 
 
-def configuration_with_files(path: Path, options: RunOptions) -> Configuration:
-    """Return the cluster of `options.files`, with what a plan says beyond it, such as the load. Unless the options name
-    a topic, it has the one that cuts harm most. Raises PlanError."""
-    of_plan = as_meant(read_source(find_plan(path)).tables)
-    if any(slots_in(of_plan)) or of_plan.get("cluster", {}).keys() & {"system", "mode"}:
-        raise PlanError(f"{path} has a cluster of its own; for that of your files: lab run partitions {options.files}")
-    read_files = partial(
-        read_configuration,
-        options.files,
-        system=options.system,
-        version=options.version,
-        settings=options.settings,
-        topic=options.topic_of_files,
-        cluster=options.cluster_of_files,
-        replicas=options.replicas,
-        mode=options.mode,
-        for_run=True,
-        program=f"lab run {shell_argument(path)}",
-    )
-    read = read_files()
-    if not options.topic_of_files:
-        cuts = [event.name for event in EVENTS if Failure.LEADER_ALONE in event.failures]
-        read = with_weakest_topic(read, read_files, cuts)
-    shared = {name: _add_defaults(read.tables.get(name, {}), of_plan.get(name, {})) for name in ("cluster", "load")}
-    runnable = runnable_configuration(replace(read, tables={**read.tables, **shared}))
-    tables = {**of_plan, **runnable.tables}
-    return replace(runnable, tables={key: table for key, table in tables.items() if key not in ("fault", *RUN)})
-
-
-def _add_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
+def add_defaults(table: Mapping[str, Any], defaults: Mapping[str, Any]) -> dict[str, Any]:
     """Return a table that has the missing keys of `defaults` after its own."""
     return {**table, **{key: value for key, value in defaults.items() if key not in table}}
 
@@ -162,7 +122,7 @@ def _claims(plan: Plan, settings: Resolved) -> Claims:
 def _add_consumers(tables: dict[str, Any], configuration: Configuration) -> dict[str, Any]:
     """Return the plan's TOML tables with a consumer group added to the load; unchanged if the plan is refused with
     one."""
-    consumed = tables | {"load": _add_defaults(tables["load"], CONSUMERS)}
+    consumed = tables | {"load": add_defaults(tables["load"], CONSUMERS)}
     try:
         _parse_plan(consumed, configuration)
     except PlanError:

@@ -16,7 +16,7 @@ from checkers.history.event import HistoryError
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_text, secrets_in
 from lab.errors import VERDICT_EXIT, ExitCode, PlanError, SetupError, storage_refusal
-from lab.plan.mistakes import OPTIONS, ParsedToml
+from lab.plan.mistakes import OPTIONS, ParsedToml, value_at
 from lab.plan.shipped_plans import find_plan
 from lab.plan.synonyms import did_you_mean
 from lab.plan.toml_reader import read_source
@@ -30,7 +30,7 @@ lazy from lab.cli.console import RUNS, RunPath
 lazy from lab.cli.doctor import features
 lazy from lab.cli.models.run_models import run_model
 lazy from lab.cli.options.files_as_plan import refuse_users_files
-lazy from lab.cli.plan_of_files import tables_with_files
+lazy from lab.cli.plan_on_files import tables_with_files
 lazy from lab.cli.screens.model_hint import missing_model_text
 lazy from lab.cli.screens.result_screen import check_text, result_text
 lazy from lab.hosts.kernel.netns import NamespaceError
@@ -56,22 +56,29 @@ lazy from lab.stages.results.unplanned import refuse_unplanned
 lazy from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
+CHOICE_WITHOUT_FILES: Final = "--cluster and --topic choose among your files, as in: lab run demo conf/ --topic orders"
 
 
 def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True) -> tuple[dict[str, Any], ParsedToml]:
     """Read the tables of a plan and lay the options over them. `path` is a file or the name of a shipped plan.
 
     Without a path the plan is empty; a compose file in its place is the system of the default plan. The returned source
-    locates mistakes in the plan. A path as the plan's version counts as --version only if the plan `is_trusted`, since
-    that program is executed. Raises PlanError.
+    locates mistakes in the plan. Only if the plan `is_trusted` is the folder that it names read, and does a path as its
+    version count as --version, since that program is executed. Raises PlanError.
     """
     if path is not None and stands_for_default_plan(path):
-        if options.system:
-            raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
+        if options.system or options.files:
+            surplus = "--system" if options.system else options.files
+            raise PlanError(f"{path} is a compose file, and so the system; leave out {surplus}")
         return tables_to_run(None, replace(options, system=str(path)))
     if path is not None and is_trusted:
         refuse_users_files(path)
-    source = for_system(ParsedToml(OPTIONS) if path is None else read_source(find_plan(path)), options.system)
+    source = ParsedToml(OPTIONS) if path is None else read_source(find_plan(path))
+    if path is not None and is_trusted and (options.files or value_at(source.tables, ("cluster", "files")) is not None):
+        return _with_options(*tables_with_files(path, options))
+    if options.cluster_of_files or options.topic_of_files:
+        raise PlanError(CHOICE_WITHOUT_FILES)
+    source = for_system(source, options.system)
     if is_trusted and options.version is None:
         options = replace(options, version=_path_of_build(source.tables))
     return _with_options(source.tables, source, options)
@@ -90,7 +97,7 @@ def _with_options(
     """Lay the options over the tables of a source, or over default ones. The returned source has the origins of the
     settings that this adds. Raises PlanError."""
     merged = apply_options(tables, options)
-    source = replace(source, origins=option_origins(merged, options))
+    source = replace(source, origins={**source.origins, **option_origins(merged, options)})
     if options.upgrade_to is None:
         return merged, source
     upgraded = with_upgrade(merged, source, options.upgrade_to, apply_options(source.tables, options))
@@ -99,10 +106,10 @@ def _with_options(
 
 def tables_to_run(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], ParsedToml]:
     """The same for `lab run` and `lab try`, which use the default plan without a path. Raises PlanError."""
-    if path is not None and options.files is not None:
-        return tables_with_files(path, options)
     if path is not None:
         return tables_of(path, options)
+    if options.cluster_of_files or options.topic_of_files:
+        raise PlanError(CHOICE_WITHOUT_FILES)
     tables = with_default_release(default_tables(options), options.system)
     return _with_options(tables, ParsedToml(OPTIONS), options)
 

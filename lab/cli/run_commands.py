@@ -84,12 +84,7 @@ _check_files_option = click.option(
 
 
 def _pop_comparison(plan: Path | None, options: dict[str, Any]) -> ComparisonOptions | None:
-    comparison = pop_comparison(options, plan_varies=bool(varied_by_plan(plan)), plan_cuts=cuts_of_plan(plan))
-    if options.get("files") and not (comparison and comparison.cuts):
-        raise PlanError(f"only a partition matrix takes files after its plan: lab run partitions {options['files']}")
-    if not options.get("files") and (options.get("cluster_of_files") or options.get("topic_of_files")):
-        raise PlanError("--cluster and --topic choose among your files, as in: lab run partitions conf/ --topic orders")
-    return comparison
+    return pop_comparison(options, plan_varies=bool(varied_by_plan(plan)), plan_cuts=cuts_of_plan(plan))
 
 
 def _fetch(
@@ -203,7 +198,7 @@ def run(plan: Path | None, out: Path, verbose: bool, as_json: bool, dry_run: boo
     A compose file in its place is run with a kill, a partition and, as root, a power cut.
 
     With --vary, --seeds or --cuts the result is a table of several runs, and the exit code is that of the worst.
-    A partition matrix takes its cluster from FILES, which are those of `lab audit`: lab run partitions conf/
+    With FILES, which are those of `lab audit`, the plan runs on your cluster: lab run cut-destroy-promote conf/
     """
     if dry_run:
         click.get_current_context().with_resource(tuned_for_short_command())

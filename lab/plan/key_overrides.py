@@ -25,6 +25,11 @@ def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | Non
     return path if is_plan_key else None
 
 
+def is_declared_key(name: str) -> bool:
+    """Return whether a name of --set is a key of a plan whatever its system, and so no setting of a server."""
+    return name in _TOP_KEYS or ("." in name and _key_at(tuple(name.split(".", 2))) is not None)
+
+
 def _is_top_level_key(name: str, system: str) -> bool:
     """Return whether a name such as ``seed`` means a plan's key. On a user's own system it may be a setting."""
     is_built_in_system = system in ENTRIES

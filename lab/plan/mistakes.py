@@ -45,6 +45,8 @@ class ParsedToml:
     """Where the settings of `tables` come from, if that is not this plan's file."""
     system_word: str = ""
     """The system as the file spells it."""
+    caveats: tuple[str, ...] = ()
+    """Sentences for the result, on how the cluster of `tables` differs from the user's files that it was read from."""
 
     def where(self, mistake: Mistake, tables: Mapping[str, Any]) -> tuple[str, int]:
         """Return the origin and the line of a mistake. ``tables`` are those of this source, with options from the

@@ -124,6 +124,14 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             without="the default release",
         ),
     ] = ""
+    files: Annotated[
+        str,
+        key_doc(
+            "the folder with [your configuration files](../experiments.md#on-your-own-files), relative to the plan; "
+            "each run reads the cluster from them",
+            "conf",
+        ),
+    ] = ""
     mode: Annotated[
         str,
         key_doc(
@@ -147,6 +155,14 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             "mode master-slave: nodes of each group where they differ; groups and replicas are not needed then", [2, 1]
         ),
     ] = ()
+    aim: Annotated[
+        str,
+        key_doc(
+            "the group that a fault hits if its target, such as leader, names none",
+            "broker-b",
+            without="the one that promises least if they differ, else one that is drawn",
+        ),
+    ] = ""
     namesrvs: Annotated[
         Small,
         key_doc(
@@ -438,6 +454,13 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = {}
     proxy: Annotated[
         dict[str, Setting], key_doc("RocketMQ settings of every proxy", {"defaultInvisibleTimeMills": 15000})
+    ] = {}
+    nodes: Annotated[
+        dict[str, Setting],
+        key_doc(
+            "settings of single nodes, as NODE.KEY; they overrule those of the other tables",
+            {"broker-b-0.brokerRole": "ASYNC_MASTER"},
+        ),
     ] = {}
     aging: Aging = Aging()
     fault: tuple[FaultStep, ...] = ()

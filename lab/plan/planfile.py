@@ -16,9 +16,9 @@ from lab.plan.toml_reader import read_source
 from lab.plan.user_files import with_located_files
 from lab.plan.workload_needs import WORKLOAD
 
-_RARE_KEYS: Final = ("java", "services", "masked_settings", "topics", "prepare_for")
+_RARE_KEYS: Final = ("files", "aim", "java", "services", "masked_settings", "topics", "prepare_for")
 """The keys of [cluster] that are written only if they are set."""
-_ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
+ROCKETMQ_KEYS: Final = ("namesrvs", "topic_on_slaves", "promote_as", "promote_by", "returns")
 _FITTED_KEYS: Final = (
     ("load", "clients"),
     ("load", "operation_timeout"),
@@ -122,7 +122,7 @@ def _long_tables(plan: Plan, *, is_complete: bool = False) -> dict[str, Any]:
     tables["fault"] = [step | {key: step[key] or None for key in optional} for step in tables["fault"]]
     if plan.cluster.has_system_file:
         defaults = plan_tables(Plan())["cluster"]
-        tables["cluster"] |= {key: None for key in _ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
+        tables["cluster"] |= {key: None for key in ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
     tables["cluster"] |= {key: tables["cluster"][key] or None for key in _RARE_KEYS}
     tables["files"] = tables["files"] or None
     tables["from_experiment"] = plan.from_experiment or None

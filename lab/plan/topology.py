@@ -90,6 +90,7 @@ class Topology:
     helpers: tuple[str, ...] = ()  # the services of a compose file that run beside the cluster, and are no nodes of it
     has_controllers: bool = False  # each name server has a controller in it
     hosted_role: str = ""  # one that the brokers fill themselves
+    aim: str = ""  # the group that faults hit unless they name one; empty if they draw it
 
     @property
     def roles(self) -> dict[str, tuple[str, ...]]:
@@ -101,6 +102,11 @@ class Topology:
     def aimed_groups(self) -> tuple[Group, ...]:
         """The groups that hold the first topic. Targets such as "leader" mean their nodes."""
         return tuple(group for group in self.groups if not group.further_topic)
+
+    @property
+    def preferred_groups(self) -> tuple[Group, ...]:
+        """Those of the `aimed_groups` among which a fault chooses if it names none."""
+        return tuple(group for group in self.aimed_groups if group.name == self.aim) or self.aimed_groups
 
     @property
     def further_roles(self) -> list[str]:
@@ -209,6 +215,7 @@ def topology_of(plan: Plan) -> Topology:
         helpers=cluster.services.get(HELPER, ()),
         has_controllers=cluster.mode == CONTROLLER and not cluster.has_system_file,
         hosted_role=cluster.hosted_role if cluster.has_system_file else "",
+        aim=cluster.aim,
     )
 
 

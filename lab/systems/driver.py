@@ -18,7 +18,7 @@ lazy from lab.plan.plan import Plan, names_folder
 lazy from lab.plan.settings.assignments import Origins
 lazy from lab.plan.settings.declared import Declarations
 lazy from lab.plan.settings.resolved import Resolved
-lazy from lab.plan.topology import Topology
+lazy from lab.plan.topology import Topology, topology_of
 lazy from lab.recording.rundir import RunDir
 lazy from lab.systems.compose.drivers.interface import ComposeDriver
 lazy from lab.systems.downloads.downloading import Download, Needed
@@ -26,6 +26,7 @@ lazy from lab.systems.downloads.program_files import digest_of_programs
 lazy from lab.systems.interface.changes import changed_plan, changes_of
 lazy from lab.systems.interface.contract import System
 lazy from lab.systems.interface.known_losses import KnownLoss
+lazy from lab.systems.interface.node_plans import plans_of_nodes
 lazy from lab.systems.system_files.calls.workload import FileWorkload
 lazy from lab.systems.system_files.system_file import SystemFile
 lazy from nemesis.catalogue import FaultSpec
@@ -159,6 +160,11 @@ class PlanMaking(Protocol):
 
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
         """Return the values in force for a plan. This may execute a system file, and raise PlanError and SetupError."""
+
+    def plans_of_groups(self, plan: Plan) -> Mapping[str, Sequence[Plan]]:
+        """Return, by group, a plan without [nodes] for each kind of its nodes. This executes nothing."""
+        plans = plans_of_nodes(plan, self.declared_settings())
+        return {group.name: plans for group in topology_of(plan).groups}
 
     def table_of_setting(self, key: str) -> str:
         """Return the table of a plan in which a setting belongs that was given without one, as by --set."""

@@ -19,7 +19,7 @@ from nemesis.parsing.request import FaultSpec, Request, names_in
 from nemesis.parsing.shape_parsing import Link, parse_links, parse_shape
 from nemesis.parsing.shapes import SHAPES, Shape, Stand
 from nemesis.recorded_choices import RecordedChoices, recorded_choices, with_targets
-from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
+from nemesis.targets import BROKER_ROLES, aimed_at, in_each_group, names_clients, resolve
 from nemesis.waiting import await_election_target, network_measurements, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
@@ -283,8 +283,10 @@ class Partition:
         return Cut(sides[0], grudge.split(sides), sides)
 
     def _cut_within_groups(self, roles: Mapping[str, RoleReport]) -> Cut:
-        """Return the cut between all members of the named broker group, or within every group if none is named."""
+        """Return the cut between all members of the named broker group, or else within every group that is aimed at."""
         named_group = self._target_selector
+        if not named_group:
+            roles = {report.node: report for report in aimed_at([*roles.values()])}
         hosts_by_group = _hosts_by_broker_group(roles, only_group=named_group)
         if not hosts_by_group:
             raise FaultError(f"no broker group is called {named_group}" if named_group else "there are no brokers")

@@ -12,7 +12,7 @@ from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified, c
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request
-from nemesis.targets import RESTARTED, TargetError, has_leader, in_each_group, resolve
+from nemesis.targets import RESTARTED, TargetError, aimed_at, has_leader, in_each_group, resolve
 from nemesis.waiting import RepeatUntilTimeout, election_evidence, moment_of, roles_for
 from nemesis.world import Configuration, Members, Moment, Role, RoleReport, World
 
@@ -122,7 +122,7 @@ class Add:
         del fault_id
         membership_api = _membership_api(world)
         roles = await world.roles.roles()
-        groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
+        groups = list(dict.fromkeys(report.group for report in aimed_at([*roles.values()]) if report.group))
         # Groups on the same nodes, such as Kafka's partitions, all get the new node.
         self._groups = _groups_sharing_nodes(roles, self.asked or world.rng.choice(groups))
         node = await membership_api.spare(self._groups[0])  # they share their spare nodes, too

@@ -106,7 +106,8 @@ def _durability_table(facts: Facts, judge: SurvivalJudge) -> list[dict[str, Any]
         group_name = judge.group_names[group_index]
         counts = counts_by_column(facts.fates[is_selected])
         # A text that says which faults such a message must survive.
-        promise = level_promise_text(level, meta.groups[group_name], meta.elects(group_name), meta.claims)
+        group = meta.groups[group_name]
+        promise = level_promise_text(level, group, meta.elects(group_name), meta.claims_of(group))
         table.append(
             {
                 "group": group_name,

@@ -211,7 +211,7 @@ class SurvivalJudge:
         destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]  # data deleted or damaged
         if not is_synced:  # a power cut may lose the copy
             destructive_effects.append(Effect.LOSES_UNSYNCED)
-            if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
+            if not self.facts.history.meta.claims_of(group).written:  # it may be only in the memory of the process
                 destructive_effects.extend(KILL_EFFECTS)
         destroyed: dict[str, RecordedFault] = {}
         for fault in self.facts.faults:
@@ -327,7 +327,8 @@ class SurvivalJudge:
 
     def _only_in_sync_nodes_took_over(self, group: GroupMeta, acked_ns: int) -> bool:
         """Tell whether the system elects only nodes with all messages, and no promotion by hand overrode that."""
-        return self.facts.history.meta.claims.successor_has_all and not self._promoted_by_hand(group, acked_ns)
+        claims = self.facts.history.meta.claims_of(group)
+        return claims.successor_has_all and not self._promoted_by_hand(group, acked_ns)
 
     def _must_survive_on_node(
         self, node: str, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, RecordedFault]

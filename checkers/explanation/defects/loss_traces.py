@@ -301,7 +301,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         record_bytes=_smallest_record_bytes(facts, loss.group),
         last_sent=int(time[sends.invoked[loss.rows]].max()),
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
-        claims=meta.claims,
+        claims=meta.claims_of(meta.groups[loss.group]) if loss.group in meta.groups else meta.claims,
         is_topic_gone=loss.is_topic_gone,
         is_between_filters=are_between_filters(facts.history, loss.rows),
         faults=tuple(map(traced_fault, of_group)),

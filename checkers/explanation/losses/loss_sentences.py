@@ -186,7 +186,7 @@ def _unacknowledged_count(facts: Facts) -> int:
         for begin, end in (span for node in group.nodes for span in surely_down(facts, node)):
             running -= (begin + IN_FLIGHT_NS <= times) & (times < end)
         weaker = (one.copies for one in weaker_promises(facts) if one.group == name)
-        is_impossible &= running < max(1, min([group.copies, history.meta.claims.copies, *weaker]))
+        is_impossible &= running < max(1, min([group.copies, history.meta.claims_of(group).copies, *weaker]))
     return int(is_impossible.sum())
 
 

@@ -5,6 +5,7 @@ The advice comes with the guarantees that the broker declares (`Claims`).
 
 import re
 import shlex
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -12,7 +13,7 @@ from checkers.declarations.remedy import Remedy
 from checkers.facts.causes.loss_evidence import Loss
 from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
-from checkers.history.meta import GroupMeta, Meta
+from checkers.history.meta import GroupMeta, Meta, StartedSetting
 from checkers.text.formatting import joined
 
 UNLIMITED: Final = str(2**63 - 1)  # how Java's servers write "never"
@@ -44,7 +45,7 @@ class Weaknesses:
 def responsible_settings(meta: Meta, group: GroupMeta, *, is_promoted: bool = False) -> Weaknesses:
     """Return what an acknowledgement of a group does not wait for. `is_promoted` asks about a leader that an operator
     promoted, which may have other settings than the first one."""
-    claims = meta.claims
+    claims = meta.claims_of(group)
     to_copy = _weakness(meta, group, claims.to_copy_after_promotion if is_promoted else claims.to_copy)
     return Weaknesses(
         to_copy if to_copy is not None and _successor_may_lack(group, to_copy) else None,
@@ -81,7 +82,12 @@ def _successor_may_lack(group: GroupMeta, to_copy: Weakness) -> bool:
 def _weakness(meta: Meta, group: GroupMeta, remedy: Remedy | None) -> Weakness | None:
     if remedy is None:
         return None
-    because, change = (remedy.because, remedy.settings) if remedy.because else missing_settings(meta, remedy)
+    if remedy.because:
+        places = next(filter(None, (_places(meta, *setting, group.nodes) for setting in remedy.settings.items())), ())
+        because = remedy.because + (f" ({joined([*dict.fromkeys(one.source for one in places)])})" if places else "")
+        change = remedy.settings
+    else:
+        because, change = missing_settings(meta, remedy)
     lacking = Remedy(change, version=remedy.version, client=remedy.client, topology=remedy.topology)
     return Weakness(remedy.copies or group.copies, because, lacking)
 
@@ -90,9 +96,29 @@ def missing_settings(meta: Meta, advice: Remedy) -> tuple[str, dict[str, str]]:
     """Return the end of a sentence that names the values which the run had instead of the advised ones, and the advised
     settings that it did not have."""
     settings = meta.settings or {}
-    change = {key: value for key, value in advice.settings.items() if settings.get(key) != value}
-    present = {key: settings[key] for key in change if key in settings}
-    values = [
-        f"{key} is unlimited" if text == UNLIMITED else f"{key}={shlex.quote(text)}" for key, text in present.items()
-    ]
+    change = {}
+    values = []
+    for key, advised in advice.settings.items():
+        places = _places(meta, key, advised)
+        if settings.get(key) != advised or any(one.node for one in places):
+            change[key] = advised
+            values += [
+                f"{_value_text(key, one.value)}{f' on {one.node}' if one.node else ''} ({one.source})" for one in places
+            ] or ([_value_text(key, settings[key])] if key in settings else [])
     return f" because {joined(values)}" if values else "", change
+
+
+def _value_text(key: str, text: str) -> str:
+    return f"{key} is unlimited" if text == UNLIMITED else f"{key}={shlex.quote(text)}"
+
+
+def _places(meta: Meta, key: str, advised: str, nodes: Collection[str] = ()) -> list[StartedSetting]:
+    """Return the values other than the advised one that single nodes or a user's files give a setting. With `nodes`,
+    the values of other nodes do not count."""
+    return [
+        one
+        for one in meta.started.settings
+        if one.name == key
+        and one.value.lower() != advised.lower()
+        and ((not nodes or one.node in nodes) if one.node else one.origin == "file")
+    ]

@@ -243,7 +243,7 @@ def _acknowledging_addresses(history: History, group: str) -> list[str | None]:
 def _destroys_records(history: History, fault: RecordedFault, group: GroupMeta) -> bool:
     """Tell whether a `fault` destroys records on a replica: it wipes the store, or drops unsynced data in a
     group whose replicas do not all fsync. The removal of a member destroys no committed record (Raft, section 6)."""
-    claims = history.meta.claims
+    claims = history.meta.claims_of(group)
     do_all_sync = group.is_synced and (claims.synced or not claims.leader_synced)
     return fault.has(Effect.LOSES_STORE) or (fault.has(Effect.LOSES_UNSYNCED) and not do_all_sync)
 

@@ -28,6 +28,7 @@ def read_candidates(
     replicas: int | None = None,
     mode: str | None = None,
     zones: str | None = None,
+    simulated: bool = False,
     for_run: bool = False,
     has_programs: bool = False,
 ) -> list[Configuration]:
@@ -45,7 +46,15 @@ def read_candidates(
     modes = _split_per_candidate(mode, len(paths), "--mode")
     versions = _split_per_candidate(version, len(paths), "--version")
     clusters = _split_per_candidate(cluster, len(paths), "--cluster")
-    read = partial(read_configuration, system=system, topic=topic, replicas=replicas, zones=zones, for_run=for_run)
+    read = partial(
+        read_configuration,
+        system=system,
+        topic=topic,
+        replicas=replicas,
+        zones=zones,
+        simulated=simulated,
+        for_run=for_run,
+    )
 
     configurations = []
     mistakes = []

@@ -208,8 +208,9 @@ def _reproduction_command(
     cluster or this topic, return the command that the finding already has."""
     unbuilt = judged.subject.unbuilt
     inventory = judged.subject.configuration.inventory
-    nodes_disagree = unbuilt.disagreements or inventory.unbuilt.disagreements
-    if not (finding.event and arguments and unbuilt.is_buildable) or nodes_disagree:
+    differing = (values[0].slot for values in (*unbuilt.disagreements, *inventory.unbuilt.disagreements))
+    clients_disagree = any(slot and slot[0] == "client" for slot in differing)  # the lab has one kind of client
+    if not (finding.event and arguments and unbuilt.is_buildable) or clients_disagree:
         return finding.command
     # --topic selects only a topic, so no consumer can be tried but the one that the lab builds anyway.
     if topic and (inventory.tried is None or (topic.consumer and topic != inventory.tried)):

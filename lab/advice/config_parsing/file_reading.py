@@ -36,6 +36,7 @@ from lab.advice.config_parsing.setting_rules import SECURITY, Rules, matching, s
 from lab.advice.config_parsing.unwrapping import BeyondLab, Surroundings
 from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.assignments import (
+    NODES,
     Assignment,
     Layer,
     Origin,
@@ -47,7 +48,7 @@ from lab.plan.settings.assignments import (
     slot_of,
 )
 from lab.plan.settings.declared import Declarations
-from lab.plan.settings.deployment import Deployment, Fact
+from lab.plan.settings.deployment import BROKER, Deployment, Fact
 from lab.plan.settings.formats.containers import Container
 from lab.plan.settings.formats.entries import Entry as Entry
 from lab.plan.settings.formats.entries import Part as Part
@@ -234,7 +235,7 @@ class Reading:
         """Undo those of the lab's deviations that do not hold for a user's cluster. A reader calls this when it has
         applied the files of the servers."""
         settings = self.settings
-        assigned = {(one.role, self.declared.name_of(one.key)) for one in settings.assignments}
+        assigned = {(one.role, self.declared.name_of(one.key)) for one in settings.assignments if not one.node}
         for setting in self.declared:
             default = settings.default(setting.name)
             is_assigned = all(assigned & {("", setting.name), (role, setting.name)} for role in settings.context.roles)
@@ -394,35 +395,91 @@ class Reading:
         default = settings.default(setting.name) or settings.default(setting.overrides or setting.name)
         return None if default is None else default.text
 
-    def apply(self, table: str, parts: Sequence[Part], rules: Rules, role: str = "") -> None:
-        """Put the `applicable` settings of nodes or clients that the lab builds alike into a table of the plan. A
-        setting that matters and in which they differ is a mistake, unless --set overrules it. With a ``role``, only its
-        nodes get them. Of a `Setting.per_node`, each node gets the value of its part."""
+    def nodes_of(self, parts: Sequence[Part], role: str = BROKER) -> list[Sequence[str]]:
+        """Return the lab's nodes of a role that each part stands for, in a system with a system file. The last part
+        also stands for all further nodes. The numbers of nodes must be set."""
+        cluster = self.tables["cluster"]
+        count = cluster.get("replicas", 0) if role == BROKER else cluster.get("roles", {}).get(role, 0)
+        names = [f"{BROKER}-a-{index}" if role == BROKER else f"{role}-{index + 1}" for index in range(count)]
+        return spread(names, len(parts))
+
+    def apply(
+        self, table: str, parts: Sequence[Part], rules: Rules, role: str = "", nodes: Sequence[Sequence[str]] = ()
+    ) -> None:
+        """Put the `applicable` settings of nodes or clients into a table of the plan. With a ``role``, only its nodes
+        get them. Where the parts differ, the ``nodes`` of each part get its value."""
         table, of_role = ("role", f"{role}.") if role else (table, "")
         prefix = key_of((table, of_role))
         for name in dict.fromkeys(name for part in parts for name in part.entries):
             if self.is_overruled(prefix + name):
                 continue
+            setting = self.declared[rules.prefix + name]
             default = self._default(name, rules)
             values = [part.value(name, "its default" if default is None else default) for part in parts]
             first = next(part.entries[name] for part in parts if name in part.entries)
-            if self.declared[rules.prefix + name].per_node:
-                first = first._replace(value=per_node_text(values))
-            elif not all(self.declared[rules.prefix + name].is_same(value, first.value) for value in values):
-                places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
-                told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
-                told += "".join(
-                    f"; in {keys[first.key]}, {why}" for why, keys in self._left_out.items() if first.key in keys
-                )
-                if not self.builds:
-                    self._note_disagreement((table, of_role + name), name, parts, default)
-                elif rules.is_vital(name, self.declared):
-                    choice = f"the lab gives all the same value, which --set {prefix}{name}=VALUE chooses"
-                    self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
-                else:
-                    self.assumed.append(f"The files differ in {first.key} ({told}); all get {first.value or 'none'}.")
-            self.take(table, of_role + name, first)
+            slot = table, of_role + name
+            if setting.per_node:
+                self.take(*slot, first._replace(value=per_node_text(values)))
+            elif all(setting.is_same(value, first.value) for value in values):
+                self.take(*slot, first)
+            elif not self.builds:
+                self._note_disagreement(slot, name, parts, default)
+                self.take(*slot, first)
+            elif any(nodes):
+                self._give_to_nodes(slot, name, dict(zip(map(tuple, nodes), parts, strict=True)), rules)
+                self._note_values_without_node(slot, name, parts, nodes, rules)
+            else:  # the lab has one kind of client
+                self.take(*slot, first)
+                own = [[name] if part.entries.get(name) is first else [] for part in parts]
+                self._note_values_without_node(slot, name, parts, own, rules)
             self.belongs(name if role else prefix + name, parts, name)
+
+    def _give_to_nodes(self, slot: Slot, name: str, parts: Mapping[tuple[str, ...], Part], rules: Rules) -> None:
+        """Give each node the value of its part. One without the line gets the default with its file as the origin, so
+        that a result can name that file. The ``slot`` gets the value of the last node, for nodes that are added."""
+        default = self._default(name, rules)
+        own: dict[str, tuple[str, Origin] | None] = {}
+        for nodes, part in parts.items():
+            if entry := part.entries.get(name):
+                self.ledger.settle([entry])
+            of_default = (default, Origin(Layer.DEFAULT, part.file.place().name)) if default else None
+            own |= dict.fromkeys(nodes, (entry.value, _origin_of(entry)) if entry else of_default)
+        values = {(NODES, f"{node}.{name}"): value for node, value in own.items()}
+        if all(own.values()):
+            values[slot] = [*own.values()][-1]
+        for (table, key), value in values.items():
+            if value is not None:
+                self.tables.setdefault(table, {})[key], self.value_origins[table, key] = value
+        if rules.is_vital(name, self.declared):
+            told = (
+                f"{value[0] or 'empty'} on {node} ({value[1]})" if value else f"unset on {node}"
+                for node, value in own.items()
+            )
+            self.conditions.append(f"Your nodes differ in {name}: {', '.join(told)}.")
+
+    def _note_values_without_node(
+        self, slot: Slot, name: str, parts: Sequence[Part], nodes: Sequence[Sequence[str]], rules: Rules
+    ) -> None:
+        """Note a value of the files that none of the lab's nodes or clients gets; refuse it if the setting matters."""
+        default = self._default(name, rules)
+        values = [part.value(name, "its default" if default is None else default) for part in parts]
+        built = [value for value, its_nodes in zip(values, nodes, strict=True) if its_nodes]
+        is_same = self.declared[rules.prefix + name].is_same
+        if all(any(is_same(value, other) for other in built) for value in values):
+            return
+        first = next(part.entries[name] for part in parts if name in part.entries)
+        places = {value: part.where(name) for value, part in zip(values[::-1], parts[::-1], strict=True)}
+        told = ", ".join(f"{value or 'empty'} in {where}" for value, where in reversed(places.items()))
+        told += "".join(f"; in {keys[first.key]}, {why}" for why, keys in self._left_out.items() if first.key in keys)
+        tried = " and ".join(dict.fromkeys(value or "none" for value in built))
+        if not rules.is_vital(name, self.declared):
+            self.assumed.append(f"The files differ in {first.key} ({told}); the lab tries only {tried}.")
+        elif slot[0] == "client":
+            choice = f"the lab's clients have one value, which --set {key_of(slot)}=VALUE chooses"
+            self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice}")
+        else:
+            choice = f"the lab builds too few nodes for them; --replicas N builds more, --set {key_of(slot)}=VALUE"
+            self.refuse(first.where, f"the files differ in {first.key} ({told}); {choice} chooses one value")
 
     def _note_disagreement(self, slot: Slot, name: str, parts: Sequence[Part], default: str | None) -> None:
         """Keep each value that the files give a setting, so that an audit can judge the weakest."""
@@ -595,6 +652,11 @@ def _origin_of(entry: Entry) -> Origin:
     if place.default_of:
         return Origin(Layer.FILE, f"the default of {place.default_of}")
     return Origin(Layer.FILE, place.name, place.line)
+
+
+def spread(nodes: Sequence[str], count: int) -> list[Sequence[str]]:
+    """Return the nodes that each of so many files stands for: one each, and the last one also all further nodes."""
+    return [nodes[index : index + 1 if index + 1 < count else None] for index in range(count)]
 
 
 def without(part: Part, names: Collection[str]) -> Part:

@@ -31,10 +31,12 @@ from lab.advice.discovery.users_cluster import UnappliedFiles, UsersCluster
 from lab.advice.discovery.zones import apply_zones_option
 from lab.errors import PlanError
 from lab.plan.mistakes import ParsedToml
+from lab.plan.plan import ROCKETMQ
 from lab.plan.planfile import stands_for_default_plan
 from lab.plan.shipped_plans import find_plan
-from lab.plan.system_names import names_text
+from lab.plan.system_names import OWN_NODES, names_text, system_named
 from lab.stages.checking.options import RunOptions, parse_properties
+lazy from lab.advice.brokers.rocketmq.built_in_cluster import on_built_in_broker
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
@@ -61,6 +63,7 @@ def read_configuration(
     replicas: int | None = None,
     mode: str | None = None,
     zones: str | None = None,
+    simulated: bool = False,
     with_server: bool = True,
     for_run: bool = False,
     program: str = "",
@@ -74,11 +77,15 @@ def read_configuration(
 
     Without ``with_server``, nothing is checked that needs the server, and a compose file is read as text instead of
     being run. With ``for_run``, a version that cannot be obtained is replaced by a similar one.
+
+    RocketMQ's files get the built-in broker if that is the ``system``, or if the cluster is ``simulated``.
     """
     _check_replicas(replicas)
+    has_files = source is not None and _has_users_files(source, runs_containers=with_server)
+    is_built_in = has_files and (system_named(system) == OWN_NODES if system else simulated)
     named = Named(
         source,
-        system=system,
+        system=ROCKETMQ if is_built_in and system else system,
         version=version,
         settings=tuple(settings),
         topic=topic,
@@ -87,8 +94,30 @@ def read_configuration(
         mode=mode,
         program=program,
     )
-    configuration = replace(_read_named(named, None, with_server=with_server, for_run=for_run), named=named)
-    return apply_zones_option(configuration, zones)
+    if is_built_in and with_server:
+        configuration = _read_for_built_in_broker(named)
+    else:
+        configuration = _read_named(named, None, with_server=with_server, for_run=for_run)
+    if simulated and with_server:
+        configuration = check_against_server(replace(configuration, tables={**configuration.tables, "simulated": True}))
+    return apply_zones_option(replace(configuration, named=named), zones)
+
+
+def _read_for_built_in_broker(named: Named) -> Configuration:
+    """Return the cluster of RocketMQ's files on the built-in broker, which needs no download. Raises PlanError."""
+    assert named.source is not None
+    wanted = Choice(named.system, named.cluster)
+    cluster = find_users_cluster(named.source, wanted, program=named.program)
+    if cluster is None or cluster.found.system != ROCKETMQ:
+        found = f"has the files of {cluster.found.system}" if cluster else "has no file of a RocketMQ broker"
+        raise PlanError(printable(f"{named.source} {found}; the built-in broker and --simulated take only RocketMQ's"))
+    options = _run_options(named)
+    source = ParsedToml(str(named.source))
+    of_apache = complete_configuration(cluster.configuration(options, named.topic), options, source, None)
+    if not options.version and of_apache.deployment.version is None:
+        of_apache = warn_of_assumed_version(of_apache)
+    built_in = complete_configuration(on_built_in_broker(of_apache), RunOptions(), source, None)
+    return check_against_server(replace(built_in, assumed=[*dict.fromkeys(built_in.assumed)]))
 
 
 def read_clusters(named: Named, zones: str | None) -> list[SourceCluster]:

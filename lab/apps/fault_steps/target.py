@@ -4,6 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from checkers.declarations.claims import Claims
 from lab.errors import PlanError
 from lab.plan.fault_tables import SERVING
@@ -37,12 +39,18 @@ class Target:
     consuming_removes: bool = False  # for the consumers of the load, of which `claims` know nothing
     cannot_fail_over: bool = False  # by a mistake in the user's files, so a second election is not awaited
     takeover_load: Mapping[str, Any] = field(default_factory=dict)  # see `Advisor.takeover_load`
-    group: str = ""  # at which the faults aim; by default the largest
+    group: str = ""  # at which the faults aim; by default the plan's cluster.aim, or else the largest
+
+    def __post_init__(self) -> None:
+        """Count only the replicas of the group that a plan aims at, which may be smaller than the others."""
+        if name := self.topology.aim and (self.group or self.topology.aim):
+            size = len(self.topology.group(name).nodes)
+            object.__setattr__(self, "claims", replace(self.claims, replicas=size))
 
     def of_group(self, word: str) -> str:
         """Return the target word for the leader or a follower of the group at which the faults aim."""
         groups = self.topology.groups
-        name = self.group or max(groups, key=lambda group: len(group.nodes)).name
+        name = self.group or self.topology.aim or max(groups, key=lambda group: len(group.nodes)).name
         return word if len(groups) == 1 else f"{name}/{word}"
 
     @property

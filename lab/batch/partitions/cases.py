@@ -116,7 +116,7 @@ def _cuts_meant(word: str, of_roles: Sequence[NamedCut], cluster: Plan) -> Seque
     if word == ROLES:
         return of_roles
     topology = topology_of(cluster)
-    group = topology.aimed_groups[0]
+    group = topology.preferred_groups[0]
     scope = f"{group.name}/" if len(topology.aimed_groups) > 1 else ""
     if (of_three := three_broker_cut(word, scope)) or word == ALL:
         if len(group.nodes) != 3:

@@ -6,25 +6,25 @@ from typing import Final
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.advice.audit.sources import AuditOptions, audit_source
+from lab.advice.config_parsing.configuration import Named
 from lab.errors import PlanError
-from lab.stages.checking.options import RunOptions
 
 _FINDINGS_NAMED: Final = 3
 
 
-def audit_doubt(files: Path, options: RunOptions) -> str:
+def audit_doubt(files: Path, named: Named) -> str:
     """Return a sentence that names what keeps the audit of these files from passing; empty if nothing does.
 
     The runs have one topic, the lab's clients and the lab's addresses, so they refute none of that.
     """
     chosen = AuditOptions(
-        system=options.system,
-        version=options.version,
-        settings=options.settings,
-        topic=options.topic_of_files,
-        cluster=options.cluster_of_files,
-        replicas=options.replicas,
-        mode=options.mode,
+        system=named.system,
+        version=named.version,
+        settings=named.settings,
+        topic=named.topic,
+        cluster=named.cluster,
+        replicas=named.replicas,
+        mode=named.mode,
     )
     try:
         findings = audit_source(files, chosen).findings

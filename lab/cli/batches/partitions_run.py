@@ -61,7 +61,7 @@ from lab.systems.registry import driver_of
 lazy from lab.advice.assessment.cluster_variant import BY_HAND
 lazy from lab.advice.discovery.misread_lines import misread_report
 lazy from lab.cli.batches.audit_doubt import audit_doubt
-lazy from lab.cli.plan_of_files import configuration_with_files
+lazy from lab.cli.plan_on_files import configuration_with_files, options_for_files
 
 _ISOLATION: Final = (
     "isolate-leader also cuts the clients off the leader; its match in `lab assess` is pause-leader. The assessment's "
@@ -150,10 +150,10 @@ def _about_files(path: Path | None, drafts: Sequence[Draft]) -> tuple[list[str],
     limits: list[str] = []
     others: list[str] = []
     for options in (draft.combination.options for draft in drafts):
-        if path is not None and options.files is not None:
+        if path is not None and (files := options_for_files(path, options).files) is not None:
             read = configuration_with_files(path, options)
-            untested += filter(None, [audit_doubt(options.files, options)])
-            limits += [*misread_report(read.inventory.misread_lines, options.files), *read.conditions]
+            untested += filter(None, [audit_doubt(files, read.named)])
+            limits += [*misread_report(read.inventory.misread_lines, files), *read.conditions]
             others += [*read.assumed, *read.left_out]
     return [*dict.fromkeys(untested)], [*dict.fromkeys(limits)], others
 

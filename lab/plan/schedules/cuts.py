@@ -40,9 +40,9 @@ class NamedCut:
 
 
 def role_cuts(topology: Topology, *, has_leader: bool = True) -> list[NamedCut]:
-    """Return the cuts around the leader of the first group, for the roles that this cluster has. Some may cut the same
-    links. In a system without leaders, the first broker takes the leader's place."""
-    group = topology.aimed_groups[0]
+    """Return the cuts around the leader of the preferred group, for the roles that this cluster has. Some may cut the
+    same links. In a system without leaders, the first broker takes the leader's place."""
+    group = topology.preferred_groups[0]
     scope = f"{group.name}/" if len(topology.aimed_groups) > 1 else ""
     leader, follower, followers = (f"{scope}{word}" for word in ("leader", "follower", "followers"))
     if not has_leader:

@@ -186,9 +186,9 @@ class Episodes:
         topology = topology_of(self._plan)
         has_leader = claims.successor != "leaderless"
         cuts = [cut for cut in role_cuts(topology, has_leader=has_leader) if cut.is_partial]
-        group, *other_groups = topology.aimed_groups
+        group = topology.preferred_groups[0]
         if has_leader and len(group.nodes) == 3 and self._rng.random() < 0.5:
-            cuts = three_broker_cuts(f"{group.name}/" if other_groups else "")
+            cuts = three_broker_cuts(f"{group.name}/" if len(topology.aimed_groups) > 1 else "")
         lasting_s = min(longest_cut_s(claims, self._plan.load.route_poll.s, may_expire_routes=False), LONGEST_TIMER_S)
         step = Step(FaultWord.parse(self._rng.choice(cuts).fault), Aim.AS_WRITTEN, lasting_s)
         return Episode((step,), needs_level=True)

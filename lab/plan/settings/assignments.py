@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final
 
-PREFIXED_TABLES: Final = ("topic", "client", "role")
+NODES: Final = "nodes"
+"""The table with the settings of single nodes. Its keys are NODE.KEY."""
+PREFIXED_TABLES: Final = ("topic", "client", "role", NODES)
 """In --set, the settings of these tables have the table's name and a dot in front."""
 ROLE_TABLES: Final = ("master", "slave", "namesrv", "proxy")
 """The tables that are named after the only role that gets them. Other roles have theirs below [role]."""
@@ -64,6 +66,7 @@ class Assignment:
     origin: Origin = _OF_PLAN
     role: str = ""  # the only role that gets it; empty if all do
     slot: Slot | None = None  # None if no plan holds it
+    node: str = ""  # the only node that gets it, whatever the other tables say
 
     @property
     def is_given(self) -> bool:
@@ -119,7 +122,10 @@ def assignments_in(
     assignments = []
     for slot in slots_in(tables):
         table, own_key = slot
+        node = ""
         role, key = (table, own_key) if table in ROLE_TABLES else role_and_key(key_of(slot), roles)
+        if table == NODES:
+            node, _, key = own_key.partition(".")
         origin = origins.get(slot, _OF_PLAN) if origins else _OF_PLAN
-        assignments.append(Assignment(key, property_text(tables[table][own_key]), origin, role, slot))
+        assignments.append(Assignment(key, property_text(tables[table][own_key]), origin, role, slot, node))
     return assignments

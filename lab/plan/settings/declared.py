@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from checkers.text.passwords import declare_secrets
-from lab.plan.settings.assignments import Assignment, Slot, assignments_in, role_and_key
+from lab.plan.settings.assignments import NODES, Assignment, Slot, assignments_in, role_and_key, slot_of
 
 type Values = Any
 """What the functions in a declaration get: the cluster's `lab.plan.settings.resolved.Resolved`, which is built on
@@ -91,12 +91,12 @@ class Setting:
     """Given its own value and the inherited one, returns whether its own counts. By default it always does."""
     role: Computed = None  # the role whose value counts for the whole cluster, if that role has nodes
     per_node: bool = False
-    """Nodes may differ in it: "1,2" gives 1 to the first node of a role, and 2 to all further ones."""
+    """Its value may be a list: "1,2" gives 1 to the first node of a role, and 2 to all further ones."""
     modes: Sequence[str] = ()  # the modes of a cluster in which it has an effect, if not in all
     feature: bool = False
     """It is the level of a feature: an upgrade keeps it, until the fault finalize raises it to the new default."""
     secret: bool = False  # its value is never shown
-    deciding: bool = True  # results list it, and the nodes of one role must agree on it
+    deciding: bool = True  # results list it, and say where nodes differ in it
     meaning: Callable[[str], object] = str.casefold
     """Returns equal results for values that mean the same, such as 2m and 120s. It may raise ValueError."""
     note: str = ""  # a sentence for a user whose value does not count, because of `role` or `overrides`
@@ -220,13 +220,19 @@ class Declarations:
 
     def replaced_slots(self, tables: Mapping[str, Any], key: str) -> list[Slot]:
         """Return the slots whose values give way if this key is set: those of the same setting in any spelling, and for
-        any role unless the key names one."""
+        any role and node unless the key names one."""
         role, key = role_and_key(key)
+        node = ""
+        if slot_of(key)[0] == NODES:
+            node, _, key = slot_of(key)[1].partition(".")
         names = {self.name_of(one) for one in (key, *self.narrower_keys(key))}
         return [
             assignment.slot
             for assignment in assignments_in(tables)
-            if assignment.slot and role in ("", assignment.role) and self.name_of(assignment.key) in names
+            if assignment.slot
+            and (role in ("", assignment.role) or assignment.node.startswith(f"{role}-"))
+            and node in ("", assignment.node)
+            and self.name_of(assignment.key) in names
         ]
 
     def fixed_values(self) -> dict[str, str]:

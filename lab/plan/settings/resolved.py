@@ -40,6 +40,9 @@ class Resolved:
     Of several assignments to one setting, that of the highest `Layer` counts. Within a layer, one for a single role
     comes before one for all, and then the order of `Setting.keys` decides; of two options the later one counts.
     It never changes, and so computes each value once.
+
+    The values of single nodes are not in force here, but in the plans of `lab.systems.interface.node_plans`. Only
+    `has`, `lacking`, `is_given` and `listed` count them.
     """
 
     def __init__(
@@ -52,8 +55,10 @@ class Resolved:
         self._values: dict[tuple[str, str], Assignment | None] = {}
         self._derived: dict[Callable[[Resolved], Any], Any] = {}
         self._by_name: dict[str, list[Assignment]] = {}
+        self._of_nodes: dict[str, list[Assignment]] = {}
         for assignment in self.assignments:
-            self._by_name.setdefault(declared.name_of(assignment.key), []).append(assignment)
+            by_name = self._of_nodes if assignment.node else self._by_name
+            by_name.setdefault(declared.name_of(assignment.key), []).append(assignment)
 
     def __getitem__(self, key: str) -> str:
         """Return the text of the value `in_force`. Raises KeyError if the setting is unset."""
@@ -127,17 +132,20 @@ class Resolved:
         return key if value is None else value.key
 
     def has(self, key: str, text: str) -> bool:
-        """Return whether the value in force means the same as this one."""
-        value = self.in_force(key)
-        return value is not None and self.declared[key].is_same(value.text, text)
+        """Return whether the value in force means the same as this one, on all nodes."""
+        if (value := self.in_force(key)) is None:
+            return False
+        values = (value, *self._of_nodes.get(self.declared.name_of(value.key), ()))
+        return all(self.declared[key].is_same(one.text, text) for one in values)
 
     def lacking(self, wanted: Mapping[str, str]) -> dict[str, str]:
         """Return those of these values that are not in force, each under its `key_to_change`."""
         return {self.key_to_change(key): text for key, text in wanted.items() if not self.has(key, text)}
 
     def is_given(self, key: str) -> bool:
-        """Return whether the user has chosen a value for this very setting, for any role."""
-        return any(assignment.is_given for assignment in self._by_name.get(self.declared.name_of(key), ()))
+        """Return whether the user has chosen a value for this very setting, for any role or node."""
+        name = self.declared.name_of(key)
+        return any(one.is_given for one in (*self._by_name.get(name, ()), *self._of_nodes.get(name, ())))
 
     def table(self, scope: Scope, role: str = "") -> dict[str, str]:
         """Return what the lab must configure on the nodes of a role, on the topic or on the clients, by the names of
@@ -156,14 +164,16 @@ class Resolved:
 
     def listed(self) -> list[Assignment]:
         """Return the values in force of the deciding settings and of all that are assigned, each once. A setting has
-        several if roles have their own."""
+        several if roles or nodes have their own."""
         values: list[Assignment | None] = []
         deciding = (setting.name for setting in self.declared if setting.deciding and self.applies(setting.name))
-        for name in (*deciding, *self._by_name):
-            values.append(self.in_force(name))
+        for name in (*deciding, *self._by_name, *self._of_nodes):
+            values += [*self._of_nodes.get(name, ()), self.in_force(name)]
             roles = (one.role for one in self._by_name.get(name, ()) if one.role)
             values += [self.in_force(name, role) for role in roles]
-        return [value for value in dict.fromkeys(values) if value is not None]
+        # The line of a node's file also gives the value for nodes without a file.
+        lines = {(one.key, one.origin) for own in self._of_nodes.values() for one in own if one.origin.file}
+        return [one for one in dict.fromkeys(values) if one and (one.node or (one.key, one.origin) not in lines)]
 
     def deviations(self) -> dict[str, Assignment]:
         """Return, by name, the values in force that the lab has declared in place of the vendor's defaults."""
@@ -181,7 +191,7 @@ class Resolved:
             in_force = self.in_force(assignment.key, assignment.role)
             if not (assignment.is_given and assignment.slot) or in_force is None or self.is_replaced(assignment):
                 continue
-            if self._only_undoes_deviation(assignment):
+            if assignment.node or self._only_undoes_deviation(assignment):
                 continue
             is_for_other_roles = in_force.role and not assignment.role and not self.deciding_role(assignment.key)
             setting = self.declared[assignment.key]
@@ -192,7 +202,7 @@ class Resolved:
     def is_replaced(self, assignment: Assignment) -> bool:
         """Return whether a higher layer or a later option sets the same setting for the same nodes."""
         chosen = self._configured(self.declared[assignment.key], assignment.role)
-        if chosen is None or chosen is assignment:
+        if chosen is None or chosen is assignment or assignment.node:
             return False
         return chosen.origin.layer > assignment.origin.layer or chosen.origin.layer is Layer.OPTION
 

@@ -21,6 +21,7 @@ class ShownSetting:
     role: str  # empty if the value is not that of a single role
     is_deciding: bool
     is_assumed: bool = False  # the user's files do not give it, or a start script may change it
+    node: str = ""  # empty if the value is not that of a single node
 
     @property
     def assignment(self) -> str:
@@ -28,7 +29,7 @@ class ShownSetting:
         return f"{self.name}={self.value or EMPTY}"
 
     def __str__(self) -> str:
-        whose = f" on each {self.role}" if self.role else ""
+        whose = f" on {self.node}" if self.node else f" on each {self.role}" if self.role else ""
         return f"{self.assignment}{whose} ({self.origin}){', assumed' if self.is_assumed else ''}"
 
     def to_json(self) -> dict[str, Any]:
@@ -43,6 +44,7 @@ class ShownSetting:
             "source": str(self.origin),
             "file": self.origin.file or None,
             "line": self.origin.line or None,
+            **({"node": self.node} if self.node else {}),
         }
 
 
@@ -58,7 +60,7 @@ def shown_settings(settings: Resolved) -> tuple[ShownSetting, ...]:
         setting = settings.declared[value.key]
         text = shown_text(settings, value.key, value.text)
         is_deciding = setting.deciding and settings.applies(setting.name)
-        shown.append(ShownSetting(setting.name, text, value.origin, value.role, is_deciding))
+        shown.append(ShownSetting(setting.name, text, value.origin, value.role, is_deciding, node=value.node))
     return tuple(shown)
 
 

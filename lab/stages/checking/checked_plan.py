@@ -35,6 +35,7 @@ from lab.plan.topology import (
 )
 from lab.stages.checking.checks import mistakes_of
 from lab.stages.checking.cpu_savings import pause_caveats, with_paced_polls, with_saved_cpu
+from lab.stages.checking.differing_nodes import review_of_all_nodes, with_aim
 from lab.stages.checking.drawn_groups import drawn_group_caveats
 from lab.stages.checking.fault_needs import with_fault_needs
 from lab.stages.checking.rolls import roll_mistakes, roll_remarks
@@ -147,7 +148,8 @@ def _checked(
     without_effect = refuse_mistakes(plan, unread, source, tables)
     plan, origins = with_saved_cpu(plan, added | origins_in(source, tables))
     plan = without_replaced(plan, driver.resolved_settings(plan, origins))
-    review = driver.installed_review(plan)  # before `resolve`, so that a missing download hides no mistake
+    # before `resolve`, so that a missing download hides no mistake
+    review = review_of_all_nodes(plan, driver.installed_review)
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:
         raise refusal(mistakes, source, tables)
     plan = driver.with_possible_load(resolve(plan))
@@ -158,6 +160,7 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
+    caveats += source.caveats
     caveats += _replaced_defaults(with_located_system(as_written, source), plan)
     caveats += driver.remarks(plan)
     caveats += pause_caveats(plan)
@@ -172,7 +175,7 @@ def _checked(
 
 def with_needs(plan: Plan) -> Plan:
     """Return the plan with the values that its faults and its system need for the keys that it leaves out."""
-    return driver_of(plan).with_needs(with_fault_needs(plan))
+    return with_aim(driver_of(plan).with_needs(with_fault_needs(plan)))
 
 
 def with_fitted_load(plan: Plan) -> tuple[Plan, list[str]]:
@@ -192,7 +195,7 @@ def refuse_mistakes(
     """
     mistakes = [*mistakes_of(plan)]
     places = {mistake.at for mistake in mistakes}
-    review = driver_of(plan).settings_review(plan)
+    review = review_of_all_nodes(plan, driver_of(plan).settings_review)
     mistakes += (mistake for mistake in review.mistakes if not mistake.at or mistake.at not in places)
     if all_mistakes := [*source.mistakes, *unread, *independent_mistakes(mistakes, unread)]:
         raise refusal(all_mistakes, source, tables)

@@ -26,6 +26,7 @@ from lab.plan.topology import topology_of
 from lab.plan.workload_catalogue import WORKLOADS
 from lab.plan.workload_needs import WORKLOAD
 from lab.stages.checking.demands import unmeasured_demands
+from lab.stages.checking.differing_nodes import wrong_aim, wrong_node_settings
 from lab.stages.checking.episodes import adaptive_mistakes
 from lab.stages.checking.faults import NAMED_BY, impossible_faults, wrong_commands
 from lab.stages.checking.simulation import not_simulated
@@ -69,6 +70,13 @@ def _moment_that_needs_a_cause(fault: str, plan: Plan) -> Prerequisite | None:
     has_settings = any(getattr(plan, table) for table in SETTING_TABLES)
     may_lag = not plan.simulated and (has_settings or plan.load.rate > Load().rate)
     return None if moment is Prerequisite.LAG and may_lag else moment
+
+
+def _unread_files(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for a plan that still names a folder. The commands that read it put its cluster in that place."""
+    if plan.cluster.files:
+        words = "cluster.files: only `lab run`, `up`, `try`, `search` and `ci` read that folder; name it instead of the"
+        yield Mistake(f"{words} plan, or write its cluster down with `lab new --from`", ("cluster", "files"))
 
 
 SITE_NAME = re.compile(r"site-[a-z0-9][a-z0-9-]{0,30}")
@@ -192,6 +200,9 @@ CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "measured demands": unmeasured_demands,
     "webhook": wrong_webhook,
     "times": wrong_times,
+    "files": _unread_files,
+    "settings of nodes": wrong_node_settings,
+    "aim": wrong_aim,
     "sites": _wrong_sites,
     "ephemeral": _wrong_ephemeral_roles,
     "clients": contradictory_clients,

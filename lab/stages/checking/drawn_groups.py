@@ -17,7 +17,10 @@ DRAWN_GROUPS: Final = "Simultaneous faults may hit different groups, since not a
 
 
 def drawn_group_caveats(plan: Plan) -> list[str]:
-    """Return a caveat for the result of a plan that lists its faults, if they get `drawn_group_warnings`."""
+    """Return a caveat for the result of a plan that aims at one of its unequal groups, or whose listed faults get
+    `drawn_group_warnings`."""
+    if plan.cluster.aim and (plan.nodes or plan.cluster.sizes):
+        return [f"Faults that name no group aim at {plan.cluster.aim}; `--set cluster.aim=GROUP` tests another."]
     if len(plan.fault) < 2:
         return []
     return [DRAWN_GROUPS] if drawn_group_warnings(topology_of(plan), fault_schedule(plan, plan.seed or 0)) else []
@@ -28,7 +31,7 @@ def drawn_group_warnings(topology: Topology, faults: Sequence[FaultPlan]) -> lis
 
     Only the first few pairs are named. There are none unless the cluster has groups on separate nodes.
     """
-    if len({group.nodes for group in topology.groups}) < 2:
+    if topology.aim or len({group.nodes for group in topology.groups}) < 2:
         return []
     return list(islice(_overlap_warnings(topology, sorted(faults, key=lambda fault: fault.at_ns)), WARNINGS_SHOWN))
 

@@ -10,7 +10,7 @@ from checkers.text.passwords import masked_line
 from lab.errors import PlanError
 from lab.plan.key_overrides import place_in_plan, set_plan_key, typed_value
 from lab.plan.plan import ClusterTable
-from lab.plan.settings.assignments import SETTING_TABLES, Layer, Origin, Slot
+from lab.plan.settings.assignments import NODES, SETTING_TABLES, Layer, Origin, Slot, slot_of
 from lab.plan.spellings import as_meant
 from lab.plan.system_names import system_named
 from lab.systems.driver import Choices, Driver
@@ -57,7 +57,7 @@ class RunOptions:
     file_moments: bool = False
     disk: str | None = None
     prepare_for: tuple[str, ...] = ()
-    files: Path | None = None  # the user's, which describe the cluster; see `lab.cli.plan_of_files`
+    files: Path | None = None  # the user's, which describe the cluster; see `lab.cli.plan_on_files`
     cluster_of_files: str | None = None
     topic_of_files: str | None = None
 
@@ -167,7 +167,7 @@ def option_origins(tables: Mapping[str, Any], options: RunOptions) -> dict[Slot,
     driver = _driver_in(tables)
     origins = {}
     for key in parse_properties(options.settings):
-        place = place_in_plan(tables, key) or (driver.table_of_setting(key), key)
+        place = place_in_plan(tables, key) or _slot_of_setting(driver, key)
         if place[0] in SETTING_TABLES:
             origins[place[0], place[1]] = Origin(Layer.OPTION)
     return origins
@@ -193,7 +193,12 @@ def set_value(tables: dict[str, Any], key: str, value: object) -> None:
     driver = _driver_in(tables)
     for table, replaced_key in driver.declared_settings().replaced_slots(tables, key):
         del tables[table][replaced_key]
-    _table(tables, driver.table_of_setting(key))[key] = value
+    table, own_key = _slot_of_setting(driver, key)
+    _table(tables, table)[own_key] = value
+
+
+def _slot_of_setting(driver: Driver, key: str) -> Slot:
+    return slot if (slot := slot_of(key))[0] == NODES else (driver.table_of_setting(key), key)
 
 
 def _driver_in(tables: Mapping[str, Any]) -> Driver:

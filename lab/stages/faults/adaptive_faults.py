@@ -145,11 +145,11 @@ class AdaptiveFaults:
         )
 
     def _random_group(self) -> Group:
-        """Return a random replica group of the main topic (`aimed_groups`).
+        """Return a random replica group of the main topic (`preferred_groups`).
 
         Groups that run on the same nodes, such as partitions, are all represented by the first of them.
         """
-        drawn = self._rng.choice(self._cluster.topology.aimed_groups)
+        drawn = self._rng.choice(self._cluster.topology.preferred_groups)
         first_on_same_nodes = self._cluster.topology.group_of(drawn.nodes[0])
         assert first_on_same_nodes is not None
         return first_on_same_nodes
@@ -287,7 +287,7 @@ class AdaptiveFaults:
         load stops, the remaining ones are left out.
         """
         episodes = self._operations.closing()
-        group = self._rng.choice(self._cluster.topology.aimed_groups) if episodes else None
+        group = self._rng.choice(self._cluster.topology.preferred_groups) if episodes else None
         for episode in episodes:
             may_start = await self._await_recovery() and await self._clock.sleep_unless_stopped(episode.rest_s)
             # The replicas may have fallen behind again during the sleep.

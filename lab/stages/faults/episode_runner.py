@@ -107,7 +107,7 @@ class EpisodeRunner:
         All steps start as concurrent tasks and wait for each other as needed. Return the progress of each.
         """
         self.collect_log_patterns()  # lines logged since the previous episode, which can trigger later faults
-        group = group or self._rng.choice(self._cluster.topology.aimed_groups)
+        group = group or self._rng.choice(self._cluster.topology.preferred_groups)
         progress_of_all = [StepProgress() for _ in episode.steps]
         pairs = zip(episode.steps, progress_of_all, strict=True)
         await asyncio.gather(*(self._run_step(step, progress, progress_of_all, group) for step, progress in pairs))

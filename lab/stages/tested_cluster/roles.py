@@ -240,6 +240,7 @@ class Roles:
             running=is_running,
             gave_up=any(status.gave_up for status in statuses),  # it runs, but needs a restart to serve again
             site=topology.site_of(node),
+            is_spared=(group := topology.group_of(node)) is not None and topology.aim not in ("", group.name),
             kind=topology.role_of(node),  # the system's own name for the role
             parts=survey.controllers.get(node) or self._roles_in_groups(node),  # where it leads or follows
             restarted_ns=self._last_restart_ns(node),

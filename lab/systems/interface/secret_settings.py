@@ -15,7 +15,8 @@ def secret_keys(plan: Plan, declared: Declarations) -> set[str]:
     keys = [assignment.key for assignment in assignments_in(setting_tables(plan))]
     keys += [role_and_key(key)[1] for _, change in changes_of(plan) for key in change.settings]
     names = {*plan.cluster.masked_settings, *(key for key in keys if declared[key].secret)}
-    return names | {key for key in plan.role if declared[key.partition(".")[2]].secret}  # [role] has ROLE.KEY
+    of_some = (*plan.role, *plan.nodes)  # ROLE.KEY and NODE.KEY
+    return names | {key for key in of_some if declared[key.partition(".")[2]].secret}
 
 
 def with_masked_settings(plan: Plan, declared: Declarations) -> Plan:

@@ -14,6 +14,7 @@ import msgspec
 from checkers.declarations.claims import Claims
 from checkers.declarations.client_departures import departures_json
 from checkers.declarations.vendor_differences import VendorClaims
+from checkers.declarations.weakest_claims import weakest_claims
 from lab.infrastructure import Hosts, NodeSpec
 from lab.load.workloads.clients import ClientsFactory
 from lab.load.workloads.outcomes import Guarantee
@@ -23,6 +24,7 @@ from lab.plan.system_names import untested_text
 from lab.plan.topology import BROKER_PORT, NAMESRV, PROXY, PROXY_PORT, Group, Topology, majority
 from lab.recording.rundir import RunDir
 from lab.systems.interface.contract import Abilities, Declaration, NodeRole, Startup, View, Views
+from lab.systems.interface.node_plans import distinct
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.topic_changes import step_refusal
 from lab.systems.interface.words import Words
@@ -33,10 +35,11 @@ from lab.systems.rocketmq.changes import NodeChanges, weakest_plan
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.clients.departures import client_departures, stale_route_s
 from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
-from lab.systems.rocketmq.description import description
+from lab.systems.rocketmq.description import description, group_value, weakest_group_value
 from lab.systems.rocketmq.dump import ReplicaLogs
 from lab.systems.rocketmq.elections import ElectionFeed
 from lab.systems.rocketmq.node_calls import RocketMQNodes
+from lab.systems.rocketmq.node_plans import plans_of_groups
 from lab.systems.rocketmq.plan_checks.faults import refused_changes
 from lab.systems.rocketmq.plan_checks.message_kinds import release_within_s
 from lab.systems.rocketmq.promotion import SlavePromotion
@@ -86,7 +89,8 @@ class RocketMQ:
 
     def __init__(self, plan: Plan, topology: Topology, folder: RunDir, hosts: Hosts) -> None:
         self._plan = plan
-        self._promising = weakest_plan(plan)
+        self._plans = plans_of_groups(plan)
+        self._promising = {name: [*map(weakest_plan, plans)] for name, plans in self._plans.items()}
         self._topology = topology
         self._folder = folder
         self._hosts = hosts
@@ -182,21 +186,38 @@ class RocketMQ:
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        claims = claims_of(self._promising)
+        claims = self._claims
         if self._plan.cluster.system != ROCKETMQ:
             return msgspec.structs.replace(claims, vendor=self._apache_claims)
         untested = untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
         return msgspec.structs.replace(claims, caveats=[*claims.caveats, untested]) if untested else claims
 
     @cached_property
+    def _claims(self) -> Claims:
+        return weakest_claims([claims_of(plan) for plans in self._promising.values() for plan in plans])
+
+    @cached_property
+    def _weakest_plan(self) -> Plan:
+        plans = distinct(plan for plans in self._promising.values() for plan in plans)
+        return min(plans, key=lambda plan: claims_of(plan).strength)
+
+    @cached_property
     def _apache_claims(self) -> VendorClaims:
-        return apache_claims(self._promising, claims_of(self._promising))
+        return apache_claims(self._weakest_plan, claims_of(self._weakest_plan))
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
         """See `System`. Every node of a group is a replica."""
         departures = departures_json(client_departures(self._plan))
         of_clients = {"client_departures": departures, "route_poll_s": stale_route_s(self._plan)}
-        return description(self._promising, self._topology, self.nodes) | of_clients
+        groups = {group.name: self._group_value(group) for group in self._topology.groups}
+        return description(self._weakest_plan, self._topology, self.nodes) | of_clients | {"groups": groups}
+
+    def _group_value(self, group: Group) -> dict[str, Any]:
+        """Return a group's entry in the history, with its own claims if they are not those of the cluster."""
+        plans = self._promising[group.name]
+        value = weakest_group_value([group_value(plan, group) for plan in plans])
+        claims = weakest_claims([*map(claims_of, plans)])
+        return value if claims == self._claims else value | {"claims": claims.to_json()}
 
     def clients(self, say: Callable[[str], None]) -> ClientsFactory:
         """See `System`. Only the modules of the plan's library are imported; the workers are forked afterwards."""
@@ -244,14 +265,23 @@ class RocketMQ:
         return ";".join(f"{self._hosts.address(node)}:{PROXY_PORT}" for node in self._topology.proxies)
 
     def _guarantee(self, group: Group, node: str, copies_at_most: Mapping[str, int]) -> Guarantee:
-        plan = self._promising
-        settings = values_of(self._promising)
+        pairs = zip(self._promising[group.name], self._plans[group.name], strict=True)
+        guarantees = [
+            self._guarantee_with(plan, group, node, copies_at_most, is_rolled=plan is not first)
+            for plan, first in pairs
+        ]
+        return Guarantee(min(one.copies for one in guarantees), all(one.flushed for one in guarantees))
+
+    def _guarantee_with(
+        self, plan: Plan, group: Group, node: str, copies_at_most: Mapping[str, int], *, is_rolled: bool
+    ) -> Guarantee:
+        settings = values_of(plan)
         if plan.cluster.mode == DLEDGER:
             copies = min(majority(len(group.nodes)), copies_at_most.get(group.name, len(group.nodes)))
             return Guarantee(copies, flush_of(settings, plan.cluster) == "SYNC_FLUSH")
         assigned = self._promotion.old_files.get(node) or self.nodes.assigned(node)
         copies, flush = send_ok_guarantee(plan, settings | {"brokerRole": assigned.role})
-        if plan is not self._plan:  # a roll may give the master a weaker role
+        if is_rolled:  # a roll may give the master a weaker role
             copies = min(copies, send_ok_guarantee(plan, settings)[0])
         may_answer = assigned.master or plan.cluster.mode == CONTROLLER  # a controller may appoint any of them
         return Guarantee(copies if may_answer else 1, flush == "SYNC_FLUSH")

@@ -1,6 +1,6 @@
 """Builds the header of a RocketMQ run's history: what each broker group guarantees, and its failover timers. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from lab.plan.load_routes import routes_of
@@ -180,6 +180,14 @@ def group_value(plan: Plan, group: Group) -> dict[str, Any]:
         "quorum": quorum,
         "elects": "majority",
     }
+
+
+def weakest_group_value(values: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    """Return the description of a group that holds whichever `group_value` its master has."""
+    weakest = min(values, key=lambda value: value["copies"])
+    if any(value["flush"] == ASYNC_FLUSH for value in values):
+        weakest = weakest | {"flush": ASYNC_FLUSH}
+    return weakest | {key: True for key in ("unclean", "partial") if any(value.get(key) for value in values)}
 
 
 def promise(plan: Plan, settings: Mapping[str, str]) -> str:

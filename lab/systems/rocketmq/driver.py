@@ -1,7 +1,7 @@
 """The base `Driver` of Apache RocketMQ and the built-in broker: checks and completes a test plan before its run."""
 
 import math
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -28,6 +28,7 @@ from lab.systems.rocketmq.producer_settings import JAVA_HEARTBEAT_S
 from lab.systems.rocketmq.setting_values import resolved, settings_of
 from nemesis.effects import Need
 lazy from checkers.declarations.claims import Claims
+lazy from checkers.declarations.weakest_claims import weakest_claims
 lazy from lab.infrastructure import Hosts
 lazy from lab.plan.mistakes import Mistake
 lazy from lab.plan.plan_keys import property_table
@@ -38,6 +39,7 @@ lazy from lab.recording.rundir import RunDir
 lazy from lab.systems.downloads.downloading import Needed
 lazy from lab.systems.interface.changes import later_plans
 lazy from lab.systems.interface.contract import System
+lazy from lab.systems.interface.node_plans import distinct
 lazy from lab.systems.interface.program_settings import programs_in_settings
 lazy from lab.systems.rocketmq.changes import weakest_plan
 lazy from lab.systems.rocketmq.claims import claims_of
@@ -45,6 +47,7 @@ lazy from lab.systems.rocketmq.clients.java.program import client_release
 lazy from lab.systems.rocketmq.cluster import RocketMQ
 lazy from lab.systems.rocketmq.description import LINK_EXPIRY, LONGEST_LINK_EXPIRY_S, link_expiry_s
 lazy from lab.systems.rocketmq.migration import move_tables
+lazy from lab.systems.rocketmq.node_plans import plans_of_groups
 lazy from lab.systems.rocketmq.plan_checks.checks import CHECKS, refuse_unfit_client, unmet_needs
 lazy from lab.systems.rocketmq.plan_checks.faults import refuse_fault
 lazy from lab.systems.rocketmq.plan_checks.grpc_load import grpc_client_version, with_grpc_needs
@@ -93,6 +96,9 @@ class RocketMQDriver(Driver):
     def resolved_settings(self, plan: Plan, origins: Origins | None = None) -> Resolved:
 
         return resolved(plan, origins)
+
+    def plans_of_groups(self, plan: Plan) -> Mapping[str, Sequence[Plan]]:
+        return plans_of_groups(plan)
 
     def table_of_setting(self, key: str) -> str:
         return property_table(key) or "broker"
@@ -178,7 +184,8 @@ class RocketMQDriver(Driver):
         ] + programs_in_settings(plan, "filterServerNums")
 
     def claims(self, plan: Plan) -> Claims:
-        return claims_of(weakest_plan(plan))
+        plans = distinct(one for of_group in plans_of_groups(plan).values() for one in of_group)
+        return weakest_claims([claims_of(weakest_plan(one)) for one in plans])
 
     def aging_signs(self, plan: Plan) -> AgingSigns:
         """Return the files that show that a broker's commit log has rolled, or that it has written a checkpoint."""

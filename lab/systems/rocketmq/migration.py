@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from lab.plan.plan import CONTROLLER, CONTROLLERS, DLEDGER, DLEDGER_REPLICAS, DLEDGER_SIZES, MASTER_SLAVE
 from lab.plan.promotions import without_promotions
-from lab.plan.settings.assignments import slots_in
+from lab.plan.settings.assignments import assignments_in
 from lab.systems.rocketmq.send_ok import MASTER_AND_ONE_SLAVE
 from lab.systems.rocketmq.settings import DECLARED
 
@@ -40,9 +40,9 @@ def move_tables(tables: dict[str, Any], mode: str) -> None:
         if tables.pop("master", None):
             tables["broker"] = common | of_masters
         tables |= {key: value for key, value in without_promotions(tables).items() if key in ("fault", "nemesis")}
-    for table, key in [*slots_in(tables)]:
-        if (only_in := DECLARED[key].modes) and mode not in only_in:
-            del tables[table][key]
+    for one in assignments_in(tables):
+        if one.slot and (only_in := DECLARED[one.key].modes) and mode not in only_in:
+            del tables[one.slot[0]][one.slot[1]]
     if mode == DLEDGER and _is_even(cluster.get("replicas")):
         cluster["replicas"] = brokers_after_move(mode, cluster["replicas"])
     if mode == CONTROLLER and _is_even(cluster.get("namesrvs")):

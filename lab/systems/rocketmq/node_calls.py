@@ -24,6 +24,7 @@ from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.calls import Assigned, Listing, LogPattern, LogPiece, NodeStatus
 from lab.systems.rocketmq.dledger import listings
 from lab.systems.rocketmq.log_entries import LogEntry, plain_entries
+from lab.systems.rocketmq.node_plans import plan_of_node
 from lab.systems.rocketmq.setting_values import (
     MASTER,
     SLAVE,
@@ -71,11 +72,10 @@ class RocketMQNodes(ABC):
         self._folder = folder
         self._hosts = hosts
         self._assigned: dict[str, Assigned] = {}
-        self._changed_plans: dict[str, Plan] = {}
+        self._plans = {node: plan_of_node(plan, topology, node) for node in topology.nodes}
         self._clients: dict[tuple[str, str], RemotingClient] = {}
-        role = values_of(plan)["brokerRole"]
         for group in topology.groups:
-            self._assigned[group.master] = Assigned(role, 0)
+            self._assigned[group.master] = Assigned(values_of(self.plan_of(group.master))["brokerRole"], 0)
             for broker_id, node in enumerate((*group.slaves, *group.spares), 1):
                 self._assigned[node] = Assigned("SLAVE", broker_id)
 
@@ -109,15 +109,16 @@ class RocketMQNodes(ABC):
 
     def plan_of(self, node: str) -> Plan:
         """Return the plan that has the node's present version and settings."""
-        return self._changed_plans.get(node, self._plan)
+        return self._plans[node]
 
     def use(self, node: str, plan: Plan) -> None:
         """Give the node the version and the settings of this plan; this takes effect with `prepare`."""
+        plan = plan_of_node(plan, self._topology, node)
         old_role = values_of(self.plan_of(node))["brokerRole"]
         new_role = values_of(plan)["brokerRole"]
         if old_role != new_role and node in self._assigned and self._assigned[node].master:
             self._assigned[node] = Assigned(new_role, 0)
-        self._changed_plans[node] = plan
+        self._plans[node] = plan
 
     @abstractmethod
     def version_of(self, node: str) -> str:

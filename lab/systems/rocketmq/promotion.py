@@ -14,6 +14,7 @@ from lab.plan.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, RESTART, ROCKET
 from lab.plan.topology import Group, Topology
 from lab.systems.interface.contract import RunningCluster
 from lab.systems.rocketmq.calls import Assigned, SwitchCalls, System
+from lab.systems.rocketmq.node_plans import plan_of_node
 from lab.systems.rocketmq.setting_values import values_of
 from nemesis.world import InjectorError, NodeState
 lazy from lab.systems.rocketmq.apache.lower_offsets import UnsupportedStoreError, lower_offsets
@@ -45,7 +46,7 @@ class SlavePromotion:
         if group is None:
             raise InjectorError(f"{node} is not a broker")
         before = system.assigned(node)
-        master_role = values_of(plan)["brokerRole"]
+        master_role = values_of(plan_of_node(plan, self._topology, node))["brokerRole"]
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
         switched = ""
         emptied = []

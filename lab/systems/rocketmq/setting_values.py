@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.plan.plan import ROCKETMQ, Plan, names_folder
 from lab.plan.settings.assignments import Origins, assignments_in
-from lab.plan.settings.declared import Scope
+from lab.plan.settings.declared import Declarations, Scope
 from lab.plan.settings.resolved import Context, Resolved
 from lab.plan.topology import NAMESRV, PROXY
 from lab.systems.interface.plan_settings import context_of, setting_tables
@@ -25,16 +25,20 @@ def roles_of(sizes: Sequence[int], name_servers: int, proxies: int = 0) -> dict[
     return {MASTER: len(sizes), SLAVE: sum(sizes) - len(sizes), NAMESRV: name_servers, PROXY: proxies}
 
 
+def declared_for(plan: Plan) -> Declarations:
+    """Return the settings of Apache's releases or of our own nodes, whichever a plan has."""
+    return DECLARED if plan.cluster.system == ROCKETMQ else own_settings.DECLARED
+
+
 def resolved(plan: Plan, origins: Origins | None = None) -> Resolved:
     """Return the settings of a plan for Apache's release or for our own nodes."""
     cluster = plan.cluster
-    declared = DECLARED if cluster.system == ROCKETMQ else own_settings.DECLARED
     version = plan.versions.get(ROCKETMQ, cluster.version)
     if version and names_folder(version):  # the digits in a path are no version
         version = ""
     context = context_of(plan, version, roles_of(cluster.nodes, cluster.namesrvs, cluster.proxies))
     # Its roles have their own tables, such as [master]. So role.master.KEY is an unknown key, and is refused.
-    return Resolved(declared, assignments_in(setting_tables(plan), origins, roles=()), context)
+    return Resolved(declared_for(plan), assignments_in(setting_tables(plan), origins, roles=()), context)
 
 
 def settings_of(plan: Plan, *, master: bool) -> dict[str, str]:

@@ -10,6 +10,7 @@ from typing import Any, Final
 from lab.infrastructure import Hosts
 from lab.plan.plan import Plan
 from lab.recording.rundir import RunDir
+from lab.systems.interface.node_plans import plan_of_node
 from lab.systems.system_files.api import Node, NoSuchTopic
 from lab.systems.system_files.failure_texts import FileSource
 from lab.systems.system_files.kept_connections import close_connections, keep_connections
@@ -51,7 +52,7 @@ class NodeCalls:
 
     def plan_of(self, name: str) -> Plan:
         """Return the plan that has a node's present version and settings."""
-        return self._changed_plans.get(name, self._plan)
+        return plan_of_node(self._changed_plans.get(name, self._plan), name, self._file.declared)
 
     def use(self, name: str, plan: Plan) -> None:
         """Give a node the version and the settings of this plan from now on."""

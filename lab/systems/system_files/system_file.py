@@ -23,6 +23,7 @@ from lab.plan.topology import has_effect, property_text
 from lab.plan.workload_catalogue import SHARINGS
 from lab.systems.interface.changes import changed_plan, rolled_plans, with_features
 from lab.systems.interface.modes import Mode, mode_named
+from lab.systems.interface.node_plans import plans_of_nodes
 from lab.systems.interface.plan_settings import context_of, setting_tables
 from lab.systems.interface.words import Words
 from lab.systems.system_files.api import SUCCESSORS, MessageSystem, Promise, Role, Settings
@@ -277,12 +278,12 @@ class SystemFile(FileSource):
         return settings
 
     def promise(self, plan: Plan) -> Promise:
-        """Return what an acknowledgement promises with the plan's settings, and with those that its rolls give to the
-        nodes. Raises PlanError."""
-        promises = [self._promise(plan)]
+        """Return what an acknowledgement promises with the settings of any node, and with those that its rolls give to
+        the nodes. Raises PlanError."""
+        promises = [*map(self._promise, plans_of_nodes(plan, self.declared))]
         for later in self._later_plans(plan):
             with contextlib.suppress(PlanError):  # the check of that roll reports it
-                promises.append(self._promise(later))
+                promises += [*map(self._promise, plans_of_nodes(later, self.declared))]
         return _weakest_promise(promises) if promises[1:] else promises[0]
 
     def _later_plans(self, plan: Plan) -> list[Plan]:
@@ -352,7 +353,7 @@ class SystemFile(FileSource):
         return [f"{self.attribute_place(name)}: class System needs {need}" for name, need in needs]
 
 
-# --- The promise that holds in a run whose nodes change their version or their settings.
+# --- The promise that holds in a run whose nodes differ in their settings, or change them or their version.
 
 
 def _weakest_promise(promises: Sequence[Promise]) -> Promise:

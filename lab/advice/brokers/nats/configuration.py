@@ -176,7 +176,7 @@ def _read(reading: Reading) -> None:
             reading.rely_on("An option of the command line enables JetStream where a file does not.")
     _set_nodes(reading, servers)
     parts = [reading.applicable(without(server, ("jetstream",)), SERVER) for server in servers]
-    reading.apply("broker", parts, SERVER)
+    reading.apply("broker", parts, SERVER, nodes=reading.nodes_of(parts))
     reading.belongs("sync_interval", servers, spelled="jetstream.sync_interval")
     _note_nodes(reading, servers)
     note_missing_names(reading, servers)

@@ -111,7 +111,7 @@ def _read(reading: Reading) -> None:
         others = {name: entry for name, entry in node.entries.items() if name != "default_queue_type"}  # of queues
         reading.ledger.enter(others.values())
         parts.append(reading.applicable(Part(node.file, others), rules))
-    reading.apply("broker", parts, rules)
+    reading.apply("broker", parts, rules, nodes=reading.nodes_of(parts))
     reading.belongs("cluster_partition_handling", nodes)
     _note_nodes(reading, nodes)
     read_clients(reading, files)

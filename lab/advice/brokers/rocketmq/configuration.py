@@ -1,11 +1,12 @@
 """Reads a user's RocketMQ files into a test plan on Apache's release, and into the list of nodes for `lab audit`."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from string import ascii_lowercase
 from typing import Final
 
-from checkers.text.formatting import many
+from checkers.text.formatting import joined, many
 from lab.advice.brokers.rocketmq.deployment.broker_file import PLACEHOLDER, RELEVANT_KEYS, TRIMS_SINCE
 from lab.advice.brokers.rocketmq.deployment.brokers import controller_addresses, looks_up_controllers
 from lab.advice.brokers.rocketmq.deployment.cluster import Broker, DeployedCluster, release_numbers
@@ -18,6 +19,7 @@ from lab.advice.brokers.rocketmq.deployment.inventory import (
     note_unread,
 )
 from lab.advice.brokers.rocketmq.deployment.lab_clusters import (
+    BROKERS_MAX,
     NAME_SERVERS_MAX,
     LabCluster,
     lab_clusters,
@@ -28,11 +30,20 @@ from lab.advice.brokers.rocketmq.detection_patterns import SIGNS
 from lab.advice.brokers.rocketmq.spring import read_clients
 from lab.advice.brokers.rocketmq.vendor_keys import OF_NAME_SERVERS, OF_NEW_BROKERS
 from lab.advice.config_parsing.candidate_files import candidates
-from lab.advice.config_parsing.file_reading import Entry, Part, Reader, Reading, without
-from lab.advice.config_parsing.setting_rules import ADDRESSES, NAMES, OTHER_HOSTS, PATHS, RUNS_CODE, SECURITY, Rules
+from lab.advice.config_parsing.file_reading import Entry, Part, Reader, Reading, spread, without
+from lab.advice.config_parsing.setting_rules import (
+    ADDRESSES,
+    NAMES,
+    OTHER_HOSTS,
+    PATHS,
+    RUNS_CODE,
+    SECURITY,
+    Rules,
+    matching,
+)
 from lab.advice.findings.unjudged_item import Relevance
 from lab.errors import PlanError, SetupError
-from lab.plan.plan import CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, ClusterTable, Plan
+from lab.plan.plan import BROKER, CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, ClusterTable, Plan
 from lab.plan.settings.assignments import Layer, Origin
 from lab.plan.settings.deployment import Fact
 from lab.plan.settings.formats.text_files import Mark, Place, TextFile, places_text
@@ -51,7 +62,8 @@ from nodes.config.properties import parse_properties
 from nodes.config.rocketmq_keys import ROCKETMQ_TYPES, value_in_rocketmq
 
 GROUPS_MAX: Final = 2
-"""Groups do not depend on each other. A second one shows whether clients turn to it, and a third adds only JVMs."""
+"""Groups do not depend on each other. A second one shows whether clients turn to it, and a third adds only JVMs, unless
+its settings differ."""
 MODE_KEYS: Final = "enable(DLegerCommitLog|ControllerMode)"
 RULES: Final = Rules(
     replaced={
@@ -80,6 +92,9 @@ NAME_SERVER_KEYS: Final = re.compile(
 _CURRENT_KEYS: Final = OF_NEW_BROKERS.union(ROCKETMQ_TYPES)
 MODE_NAMES: Final = {MASTER_SLAVE: "master and slave", DLEDGER: "DLedger", CONTROLLER: "controller mode"}
 
+type Members = Mapping[str, Sequence[tuple[Broker, Part]]]
+"""The brokers of each group with their settings, the master first."""
+
 
 def _recognized(files: Sequence[TextFile]) -> list[TextFile]:
     return [file for file in candidates(files) if any(broker_files(file)) and not is_document(file)]
@@ -107,8 +122,11 @@ def _read(reading: Reading) -> None:
         read_clients(reading)
         return
     moved = _in_wanted_mode(reading, built)
-    _set_shape(reading, cluster, moved, is_moved=moved is not built)
-    _apply_brokers(reading, [(one, parts[id(one)]) for name in built.groups for one in cluster.groups[name]], built)
+    members = {name: [(one, parts[id(one)]) for one in cluster.groups[name]] for name in built.groups}
+    sizes = dict(zip(built.groups, moved.sizes, strict=True))
+    sizes = {name: reading.replicas or sizes[name] for name in _different_groups(reading, members)}
+    _set_shape(reading, cluster, moved, sizes, is_moved=moved is not built)
+    _apply_brokers(reading, members, sizes, built)
     _apply_name_servers(reading, moved)
     if moved is not built and moved.mode == CONTROLLER:
         _add_settings_of_samples(reading)
@@ -159,7 +177,8 @@ def _add_settings_of_samples(reading: Reading) -> None:
 def _built(reading: Reading, cluster: DeployedCluster) -> LabCluster | None:
     """Return the lab's cluster for the groups, or for the one that --topic names; None if it cannot build one of them.
 
-    An assessment needs groups that replicate alike. An audit takes those with the fewest brokers.
+    A run needs groups of one mode, and of one size unless they are masters with slaves. An audit takes those with the
+    fewest brokers. The result has a size for each of its groups.
     """
     groups = {reading.topic: cluster.groups[reading.topic]} if reading.topic in cluster.groups else cluster.groups
     refused = unbuildable_groups(_of_groups(cluster, groups), ROCKETMQ)
@@ -176,13 +195,34 @@ def _built(reading: Reading, cluster: DeployedCluster) -> LabCluster | None:
     if refused:
         return None
     shapes = {name: (first.members or 1 + len(others), first.mode) for name, (first, *others) in groups.items()}
-    if len({*shapes.values()}) > 1:
+    has_slaves = reading.wanted_mode in ("", MASTER_SLAVE) and all(mode == MASTER_SLAVE for _, mode in shapes.values())
+    if len({*shapes.values()}) > 1 and not has_slaves:
         examples = {shape: name for name, shape in shapes.items()}
         told = ", ".join(f"{name}: {MODE_NAMES[mode]}, {many(size, 'node')}" for (size, mode), name in examples.items())
         reading.cannot_build(str(reading.source), f"the groups differ ({told}); --topic GROUP assesses one of them")
     smallest = [name for name, shape in shapes.items() if shape == min(shapes.values())]
     clusters, _ = lab_clusters(_of_groups(cluster, smallest), ROCKETMQ)
-    return replace(clusters[0], groups=tuple(smallest))
+    names = tuple(shapes if reading.builds and has_slaves else smallest)
+    return replace(clusters[0], groups=names, sizes=tuple(shapes[name][0] for name in names))
+
+
+def _different_groups(reading: Reading, members: Members) -> list[str]:
+    """Return the groups that the lab builds: the first of those that are equal in their size and in all settings that
+    matter, and further ones up to `GROUPS_MAX`."""
+
+    def vital_settings(part: Part) -> frozenset[tuple[str, str]]:
+        names = (name for name in part.entries if RULES.is_vital(name, reading.declared))
+        own = (name for name in names if not (matching(RULES.replaced, name) or reading.is_overruled(name)))
+        return frozenset((name, part.value(name)) for name in own)
+
+    kinds = {tuple(vital_settings(part) for _, part in members[name]): name for name in reversed([*members])}
+    different = [*kinds.values()] if reading.builds else []
+    others = [name for name in members if name not in different]
+    built = {*different, *others[: max(0, GROUPS_MAX - len(different))]}
+    if len(built) > GROUPS_MAX and sum(len(members[name]) for name in built) > BROKERS_MAX:
+        words = f"{len(built)} groups differ in their settings, and the lab builds {BROKERS_MAX} brokers at most"
+        reading.refuse(str(reading.source), f"{words}; --topic GROUP assesses one of them")
+    return [name for name in members if name in built]
 
 
 def _of_groups(cluster: DeployedCluster, names: Collection[str]) -> DeployedCluster:
@@ -207,10 +247,13 @@ def _name_server_count(reading: Reading, cluster: DeployedCluster, built: LabClu
     return deployed if deployed and are_pods else max(deployed, built.name_servers)
 
 
-def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *, is_moved: bool) -> None:
+def _set_shape(
+    reading: Reading, cluster: DeployedCluster, built: LabCluster, sizes: Mapping[str, int], *, is_moved: bool
+) -> None:
+    """Give the plan its mode and its numbers of nodes. `sizes` has the groups that the lab builds."""
     is_whole = not reading.builds and reading.topic not in cluster.groups  # groups of another size take sends, too
-    groups = min(len(cluster.groups if is_whole else built.groups), GROUPS_MAX)
-    size = reading.replicas or built.sizes[0]
+    groups = min(len(cluster.groups), GROUPS_MAX) if is_whole else len(sizes)
+    size = max(sizes.values())
     name_servers = _name_server_count(reading, cluster, built)
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]
     if built.mode == CONTROLLER:
@@ -226,11 +269,19 @@ def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *,
             name_servers -= 1
         reading.assumed.append("The lab runs each controller in a name server, so there are as many of both.")
     reading.tables["cluster"] |= {"mode": built.mode, "groups": groups, "namesrvs": name_servers}
-    reading.roles = roles_of([size] * groups, name_servers)
+    counts = [*sizes.values()] if min(sizes.values()) < size else [size] * groups
+    brokers_text = many(size, "broker")
+    if min(counts) < size:
+        reading.tables["cluster"]["sizes"] = counts
+        brokers_text = f"{joined([*map(str, counts)], groups)} brokers"
+    reading.roles = roles_of(counts, name_servers)
+    renamed = [f"{own} is your {name}" for own, name in zip(_lab_groups(), sizes, strict=False) if own != name]
+    if renamed and reading.builds and groups > 1:
+        reading.conditions.append(f"In the lab, {joined(renamed, groups)}.")
     replication = "without a slave" if (built.mode, size) == (MASTER_SLAVE, 1) else MODE_NAMES[built.mode]
     reading.set_nodes(
         size,
-        f"The cluster has {many(groups, 'group')} of {many(size, 'broker')} ({replication}) and "
+        f"The cluster has {many(groups, 'group')} of {brokers_text} ({replication}) and "
         f"{many(name_servers, 'name server')}, each on a host of its own.",
     )
     has_others = len(cluster.groups) > min(groups, len(built.groups))
@@ -238,7 +289,7 @@ def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *,
         reading.inventory.real_size = f"{many(name_servers, 'name server')}, {many(len(cluster.broker), 'broker')}"
     if len(built.groups) > groups:
         reading.conditions.append(
-            f"The cluster is scaled down from {len(built.groups)} groups, which replicate alike, to {groups}."
+            f"The cluster is scaled down from {len(built.groups)} groups to {groups}, which replicate like the others."
         )
     if built.mode == MASTER_SLAVE and size > 1:
         reading.tables["cluster"]["promote_by"] = "restart"
@@ -255,9 +306,26 @@ def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *,
     )
 
 
-def _apply_brokers(reading: Reading, brokers: Sequence[tuple[Broker, Part]], built: LabCluster) -> None:
-    """Put what masters and slaves have in common into [broker], and the rest into [master] and [slave]."""
+def _lab_groups() -> Iterator[str]:
+    return (f"{BROKER}-{letter}" for letter in ascii_lowercase)
+
+
+def _nodes_by_broker(members: Members, sizes: Mapping[str, int], *, only_masters: bool) -> dict[int, Sequence[str]]:
+    """Return the lab's nodes that each broker stands for, by its `id`. With `only_masters`, those stand for their whole
+    groups."""
+    nodes: dict[int, Sequence[str]] = {}
+    for group, (name, size) in zip(_lab_groups(), sizes.items(), strict=False):
+        brokers = [broker for broker, _ in members[name] if broker.master or not only_masters]
+        nodes |= zip(map(id, brokers), spread([f"{group}-{index}" for index in range(size)], len(brokers)), strict=True)
+    return nodes
+
+
+def _apply_brokers(reading: Reading, members: Members, sizes: Mapping[str, int], built: LabCluster) -> None:
+    """Put what masters and slaves have in common into [broker], the rest into [master] and [slave], and that in which
+    masters or slaves differ among themselves into [nodes]."""
     rules = _rules(reading, "broker")
+    brokers = [member for of_group in members.values() for member in of_group]
+    nodes = _nodes_by_broker(members, sizes, only_masters=built.mode == MASTER_SLAVE != reading.mode)
     parts = [(broker, reading.applicable(part, rules)) for broker, part in brokers]
     if (built.mode, reading.mode) != (MASTER_SLAVE, MASTER_SLAVE):
         if built.mode == MASTER_SLAVE:
@@ -268,12 +336,13 @@ def _apply_brokers(reading: Reading, brokers: Sequence[tuple[Broker, Part]], bui
                 reading.leave_out("brokerRole", part.where("brokerRole"), "the group chooses its master itself")
         masters = [without(part, ("brokerRole",)) for _, part in parts]
         slaves = []
-        reading.apply("broker", masters, rules)
+        reading.apply("broker", masters, rules, nodes=[nodes.get(id(broker), ()) for broker, _ in parts])
     else:
         masters = [part for broker, part in parts if broker.master]
         slaves = [without(part, ("brokerRole",)) for broker, part in parts if not broker.master]
-        reading.apply("master", masters, rules)
-        reading.apply("slave", slaves, rules)
+        for table, own, is_master in (("master", masters, True), ("slave", slaves, False)):
+            of_role = [nodes.get(id(broker), ()) for broker, _ in parts if bool(broker.master) is is_master]
+            reading.apply(table, own, rules, nodes=of_role)
         _move_common_settings(reading, has_slaves=bool(slaves))
     of_members = ("brokerRole", "brokerId") if built.mode == reading.mode == DLEDGER else ()
     for key in of_members:  # a member has these until its first election
@@ -348,7 +417,8 @@ def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
                 reading, part.entries["controllerType"], "the lab cannot build controllers with jRaft", Relevance.MINOR
             )
         parts.append(reading.applicable(without(part, ("controllerType",)), rules))
-    reading.apply("namesrv", parts, rules)
+    names = [f"{NAMESRV}-{number + 1}" for number in range(reading.tables["cluster"]["namesrvs"])]
+    reading.apply("namesrv", parts, rules, nodes=spread(names, len(parts)))
     if built.mode == CONTROLLER:
         reading.belongs("enableElectUncleanMaster", parts)
         if not parts:

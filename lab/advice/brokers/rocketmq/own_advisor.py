@@ -32,7 +32,7 @@ class RocketMQAdvisor(Advisor):
             return {"handling": f"{1000 * POP_BUSY_SHARE * 2 / plan.load.rate:.3f}ms"}
         return {"consume": "push", "handling": "0ms"}
 
-    def stated_claims(self, plan: Plan, values: Resolved) -> Claims:
+    def _claims_of_equal_nodes(self, plan: Plan, values: Resolved) -> Claims:
         claims = driver_of(plan).claims_without_server(plan, values)
         return replace(claims, outlook=outlook_of(plan, values, claims))
 

@@ -406,14 +406,15 @@ def _apply(reading: Reading, servers: Sequence[Part], sentinels: Sequence[Part])
     unknown = f"the server of version {reading.version} has no such setting"
     rules = replace(RULES, is_known=_known_by(reading.version), unknown=unknown)
     parts = [reading.applicable(without(server, ("cluster-enabled",)), rules) for server in _by_node(servers)]
-    reading.apply("broker", parts, rules)
+    reading.apply("broker", parts, rules, nodes=reading.nodes_of(parts))
     for name in ("appendonly", "appendfsync", "no-appendfsync-on-rewrite", "min-replicas-to-write"):
         reading.belongs(name, parts)
     rules = replace(RULES, is_known=OF_A_MASTER.__contains__, unknown="the lab's Sentinels do not take this setting")
     rules = replace(rules, harmless="|".join((RULES.harmless, *sorted(OF_SERVERS))))  # a Sentinel stores no message
     if reading.mode == WITHOUT_SENTINELS:
         rules = replace(rules, left_out={f"the mode {WITHOUT_SENTINELS} has no Sentinels": ".*"}, harmless=".*")
-    reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules)
+    hosts = reading.nodes_of(sentinels, SENTINEL if "roles" in reading.tables["cluster"] else BROKER)
+    reading.apply("broker", [reading.applicable(sentinel, rules) for sentinel in sentinels], rules, nodes=hosts)
     reading.keep_vendors_defaults()
     if reading.mode == WITHOUT_SENTINELS and reading.tables["cluster"]["replicas"] > 1:
         reading.rely_on(

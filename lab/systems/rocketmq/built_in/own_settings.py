@@ -9,7 +9,7 @@ from lab.plan.settings.declared import Declarations, Setting
 from lab.plan.topology import NAMESRV
 from lab.systems.rocketmq.settings import DECLARED as OF_APACHE
 from lab.systems.rocketmq.settings import OF_PRODUCERS
-from nodes.config import BrokerConfig, NamesrvConfig, load_broker, properties_of
+from nodes.config import BrokerConfig, ConfigError, NamesrvConfig, load_broker, load_namesrv, properties_of
 
 ELECTION_KEYS: Final = (
     "heartBeatTimeIntervalMs",
@@ -28,6 +28,16 @@ _ONLY_MEMBER: Final = {"enableDLegerCommitLog": "true", "dLegerPeers": "n0-local
 def _defaults(mode: str) -> dict[str, str]:
     broker = load_broker(None, _ONLY_MEMBER).config if mode == DLEDGER else BrokerConfig()
     return properties_of(NamesrvConfig()) | properties_of(broker)
+
+
+def is_modelled(key: str, text: str, mode: str, *, of_name_server: bool) -> bool:
+    """Return whether our nodes accept a value of one of RocketMQ's settings in a mode, and act on it."""
+    try:
+        if of_name_server:
+            return not load_namesrv(None, {key: text}).without_effect
+        return not load_broker(None, (_ONLY_MEMBER if mode == DLEDGER else {}) | {key: text}).without_effect
+    except ConfigError:
+        return False
 
 
 def _from_loader(setting: Setting) -> Setting:

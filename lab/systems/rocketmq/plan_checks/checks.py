@@ -28,7 +28,9 @@ from lab.plan.plan import (
 from lab.plan.synonyms import nearest
 from lab.plan.workload_catalogue import BOUND, ClientNeed
 from lab.plan.workload_needs import need_mistakes
+from lab.systems.interface.node_plans import distinct
 from lab.systems.interface.versions import version_numbers
+from lab.systems.rocketmq.node_plans import plans_of_groups
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
 from lab.systems.rocketmq.plan_checks.message_kinds import message_kind_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
@@ -50,12 +52,9 @@ def _impossible_groups(plan: Plan) -> Iterator[Mistake]:
     if plan.cluster.sizes and plan.cluster.mode != MASTER_SLAVE:
         mistake = f'cluster.sizes: groups differ in mode "{MASTER_SLAVE}" only; set groups and replicas'
         yield Mistake(mistake, ("cluster", "sizes"), (MODE,))
-    if plan.cluster.mode == DLEDGER:
-        yield from _elected_shape(plan)
-    elif plan.cluster.mode == CONTROLLER:
-        yield from _controlled_shape(plan)
-    else:
-        yield from _appointed_shape(plan)
+    shape = {DLEDGER: _elected_shape, CONTROLLER: _controlled_shape}.get(plan.cluster.mode, _appointed_shape)
+    alike = distinct(one for plans in plans_of_groups(plan).values() for one in plans)
+    yield from dict.fromkeys(mistake for one in alike for mistake in shape(one))
 
 
 def _elected_shape(plan: Plan) -> Iterator[Mistake]:

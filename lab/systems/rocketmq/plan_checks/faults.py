@@ -6,6 +6,7 @@ from typing import Final
 from lab.errors import PlanError
 from lab.plan.fault_tables import spec_of
 from lab.plan.plan import CONTROLLER, COPIED, DLEDGER, GRPC, PINNED, RECONFIGURE, ROCKETMQ, Plan
+from lab.plan.settings.assignments import NODES, assignments_in
 from lab.plan.topology import groups_of_faults
 from lab.systems.driver import NEEDS_OWN_NODES
 from lab.systems.interface.topic_changes import refused_steps, step_refusal
@@ -47,10 +48,11 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
             "cluster.resets_progress edits the files of a stopped slave: it needs Apache's brokers, and "
             'cluster.promote_by = "restart"'
         )
-    master_keys = sorted(set(plan.master) - {"brokerRole"})
-    if by_call and master_keys:
+    of_some = assignments_in({"master": plan.master, NODES: plan.nodes})
+    slots = sorted(one.slot for one in of_some if one.slot and one.key != "brokerRole")
+    if by_call and slots:
         raise PlanError(
-            f"{master_keys[0]} in [master]: a slave that a call promotes keeps the settings it was started with, "
+            f"{slots[0][1]} in [{slots[0][0]}]: a slave that a call promotes keeps the settings it was started with, "
             'and so its SEND_OK guarantees something else; move it to [broker], or set cluster.promote_by = "restart"'
         )
     elects = plan.cluster.mode == DLEDGER

@@ -182,8 +182,7 @@ def test_valid_runs_pass_only_files_whose_audit_passes(tmp_path, monkeypatch, sy
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ("demo {}", "only a partition matrix takes files"),
-        ("nats-kill {} --cuts roles", "has a cluster of its own"),
+        ("compose.yaml {}", "is a compose file, and so the system"),
         ("partitions --topic orders", "choose among your files"),
     ],
 )

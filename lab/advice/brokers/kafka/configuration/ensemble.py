@@ -136,7 +136,8 @@ def _apply(reading: Reading, parts: Sequence[Part]) -> None:
         reading.ledger.settle(one for name, one in part.entries.items() if MEMBER.fullmatch(name) or one.value == "-1")
     static = [part for part in parts if not all(map(MEMBER.fullmatch, part.entries))]
     given = (without(part, [name for name in part.entries if part.value(name) == "-1"]) for part in static)
-    reading.apply("broker", [reading.applicable(part, RULES) for part in given], RULES)
+    nodes = reading.nodes_of(static, ZOOKEEPER)
+    reading.apply("broker", [reading.applicable(part, RULES) for part in given], RULES, nodes=nodes)
     reading.inventory.stores += [*node_values(static, "dataDir"), *node_values(static, "dataLogDir")]
 
 

@@ -94,22 +94,24 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
     is_migrated = CONTROLLER in reading.tables["cluster"].get("roles", {})
     set_nodes(reading, servers, brokers_of_topic)
     rules = _rules(reading, is_migrated=is_migrated)
-    brokers = [reading.applicable(server, rules) for server in servers if "broker" in roles_of(server)]
+    voters_first = sorted(servers, key=lambda server: CONTROLLER not in roles_of(server))  # as the lab's nodes are
+    brokers = [reading.applicable(server, rules) for server in voters_first if "broker" in roles_of(server)]
+    nodes = reading.nodes_of(brokers)
     controllers = [reading.applicable(server, rules) for server in servers if "broker" not in roles_of(server)]
     voters = controllers
     if reading.mode == ZOOKEEPER or is_migrated:
-        reading.apply("broker", brokers, rules)
+        reading.apply("broker", brokers, rules, nodes=nodes)
         voters = brokers
     elif reading.value(COMBINED):
         voters = [reading.applicable(server, rules) for server in servers if CONTROLLER in roles_of(server)]
-        _apply_mixed(reading, brokers, voters or brokers, rules)
+        _apply_mixed(reading, brokers, controllers, voters or brokers, rules)
     elif controllers:
-        reading.apply("broker", brokers, rules, role=BROKER)
-        reading.apply("broker", controllers, rules, role=CONTROLLER)
+        reading.apply("broker", brokers, rules, BROKER, nodes)
+        reading.apply("broker", controllers, rules, CONTROLLER, reading.nodes_of(controllers, CONTROLLER))
     elif reading.settings.context.roles.get(CONTROLLER):
         _apply_without_controllers(reading, brokers, rules)
     else:
-        reading.apply("broker", brokers, rules)
+        reading.apply("broker", brokers, rules, nodes=nodes)
     _apply_stored_settings(reading)
     reading.keep_vendors_defaults()
     _locate(reading, {BROKER: brokers, CONTROLLER: voters})
@@ -144,20 +146,27 @@ def _rules(reading: Reading, *, is_migrated: bool) -> Rules:
     return replace(RULES, replaced=replaced, left_out=left_out, is_known=is_known, unknown=unknown)
 
 
-def _apply_mixed(reading: Reading, brokers: Sequence[Part], voters: Sequence[Part], rules: Rules) -> None:
-    """Give all nodes the same settings, each from the files of the nodes that act on it."""
+def _apply_mixed(
+    reading: Reading, brokers: Sequence[Part], controllers: Sequence[Part], voters: Sequence[Part], rules: Rules
+) -> None:
+    """Take each setting from the files of the nodes that act on it. The `controllers` are no brokers."""
+    nodes = [*reading.nodes_of(brokers), *reading.nodes_of(controllers, CONTROLLER)]
+    nodes_by_file = dict(zip((part.file for part in (*brokers, *controllers)), nodes, strict=True))
     of_both = {MIN_IN_SYNC, FACTOR}
     of_voters = {one.name for one in DECLARED if one.role == CONTROLLER} - of_both
-    reading.apply("broker", [without(part, of_both | of_voters) for part in brokers], rules)
-    for parts, names in ((voters, of_voters), ([*brokers, *voters], of_both)):
-        reading.apply("broker", [without(part, part.entries.keys() - names) for part in parts], rules)
+    of_brokers = {name for part in brokers for name in part.entries} - of_both - of_voters
+    for parts, names in ((brokers, of_brokers), (voters, of_voters), ([*brokers, *controllers], of_both)):
+        own = [without(part, part.entries.keys() - names) for part in parts]
+        reading.apply("broker", own, rules, nodes=[nodes_by_file[part.file] for part in parts])
 
 
 def _apply_without_controllers(reading: Reading, brokers: Sequence[Part], rules: Rules) -> None:
     """Give the controllers, whose file is missing, the settings of the brokers. min.insync.replicas is the exception:
     with it, the lab would promise copies that the real cluster may not wait for."""
-    reading.apply("broker", [without(part, [MIN_IN_SYNC]) for part in brokers], rules)
-    reading.apply("broker", [without(part, part.entries.keys() - {MIN_IN_SYNC}) for part in brokers], rules, BROKER)
+    nodes = reading.nodes_of(brokers)
+    reading.apply("broker", [without(part, [MIN_IN_SYNC]) for part in brokers], rules, nodes=nodes)
+    only_minimum = [without(part, part.entries.keys() - {MIN_IN_SYNC}) for part in brokers]
+    reading.apply("broker", only_minimum, rules, BROKER, nodes)
 
 
 def _apply_stored_settings(reading: Reading) -> None:

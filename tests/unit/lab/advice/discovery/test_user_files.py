@@ -61,11 +61,11 @@ ORIGINS = {
 }
 
 
-def read(folder, files, encoding="utf-8", newline="\n", settings=()):
+def read(folder, files, encoding="utf-8", newline="\n", settings=(), replicas=None):
     for name, text in files.items():
         (folder / name).write_bytes(text.replace("\n", newline).encode(encoding))
     cluster = find_users_cluster(folder, Choice())
-    return cluster and cluster.configuration(RunOptions(settings=settings), None)
+    return cluster and cluster.configuration(RunOptions(settings=settings, replicas=replicas), None)
 
 
 @pytest.mark.slow
@@ -110,11 +110,13 @@ def test_an_indented_application_with_a_japanese_comment_is_read(tmp_path):
     assert read(tmp_path, files, "shift_jis").tables["client"]["acks"] == "1"
 
 
-def test_nodes_that_differ_in_durability_are_refused_until_an_option_chooses(tmp_path):
+def test_nodes_that_differ_in_durability_keep_their_values_unless_an_option_chooses(tmp_path):
     files = FILES["valkey"] | {"replica.conf": "replicaof a 1\nsave 9 1 3 10\n"}
-    with pytest.raises(PlanError, match=r"always in redis.conf:1, everysec in replica.conf"):
-        read(tmp_path, files)
-    assert "appendfsync" not in read(tmp_path, files, settings=("appendfsync=no",)).tables["broker"]
+    told = "appendfsync: always on broker-a-0 (redis.conf:1), everysec on broker-a-1 (replica.conf)"
+    assert any(told in sentence for sentence in read(tmp_path, files).conditions)
+    assert "appendfsync" not in str(read(tmp_path, files, settings=("appendfsync=no",)).tables)
+    with pytest.raises(PlanError, match=r"always in redis.conf:1, everysec in replica.conf.*too few nodes"):
+        read(tmp_path, files, replicas=1)
 
 
 def test_advice_names_the_file_of_a_slave_unless_it_is_about_the_role(tmp_path):
