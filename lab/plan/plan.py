@@ -478,6 +478,13 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     versions: Annotated[
         dict[str, str], key_doc("added by a run: the versions that carried it out", {"python": "3.11.2"})
     ] = {}
+    origins: Annotated[
+        dict[str, str],
+        key_doc(
+            "added by a run: the file and the line of each value in which nodes differ",
+            {"nodes.broker-b-0.brokerRole=ASYNC_MASTER": "broker-b.properties:5"},
+        ),
+    ] = {}
     written: WrittenKeys = WrittenKeys()
 
     def sets(self, path: str) -> bool:

@@ -436,7 +436,7 @@ class Reading:
 
     def _give_to_nodes(self, slot: Slot, name: str, parts: Mapping[tuple[str, ...], Part], rules: Rules) -> None:
         """Give each node the value of its part. One without the line gets the default with its file as the origin, so
-        that a result can name that file. The ``slot`` gets the value of the last node, for nodes that are added."""
+        that a result can name that file. The ``slot`` gets the value of the last node, which so stands for all."""
         default = self._default(name, rules)
         own: dict[str, tuple[str, Origin] | None] = {}
         for nodes, part in parts.items():

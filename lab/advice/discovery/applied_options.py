@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from checkers.text.passwords import declare_secrets
 from lab.advice.config_parsing.configuration import Configuration, Location
+from lab.advice.discovery.weakest_values import with_weakest_in_common
 from lab.errors import PlanError, SetupError
 from lab.plan.key_overrides import place_in_plan
 from lab.plan.mistakes import OPTIONS, ParsedToml
@@ -119,6 +120,9 @@ def complete_configuration(
     }
     assumed += deviation_sentences(settings)
     completed = replace(configuration, tables=tables, assumed=assumed, origins=origins, value_origins=value_origins)
+    if plan.nodes and configuration.form is not None:
+        completed = with_weakest_in_common(completed, plan, settings)
+        settings = _resolve_settings(plan_of_tables(completed.tables, source), completed.value_origins)
     return completed.with_settings(settings)
 
 

@@ -22,7 +22,7 @@ from lab.plan.mistakes import Mistake, ParsedToml, independent_mistakes, refusal
 from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plan.planfile import REQUIRED_BY_CLIENTS, with_located_system
-from lab.plan.settings.assignments import Origins
+from lab.plan.settings.assignments import Layer, Origin, Origins, Slot
 from lab.plan.settings.resolved import Resolved
 from lab.plan.settings.sentences import shadowed_sentences
 from lab.plan.spellings import as_meant
@@ -39,7 +39,14 @@ from lab.stages.checking.differing_nodes import review_of_all_nodes, with_aim
 from lab.stages.checking.drawn_groups import drawn_group_caveats
 from lab.stages.checking.fault_needs import with_fault_needs
 from lab.stages.checking.rolls import roll_mistakes, roll_remarks
-from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
+from lab.systems.interface.plan_settings import (
+    added_by_lab,
+    origins_in,
+    setting_tables,
+    stored_origins,
+    with_origins,
+    without_replaced,
+)
 from lab.systems.interface.secret_settings import with_masked_settings
 from lab.systems.registry import driver_of
 from lab.version import VERSION, commit
@@ -127,9 +134,17 @@ def plan_to_show(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     driver = driver_of(plan)
     plan = driver.with_roles(plan, source)
     try:
-        return without_replaced(plan, driver.resolved_settings(plan, origins_in(source, tables)))
+        settings = driver.resolved_settings(plan, _origins(plan, source, tables))
+        return with_origins(without_replaced(plan, settings), settings)
     except SetupError, NotSurveyedError:  # a library or a survey is missing, which `check_tables` reports
         return plan
+
+
+def _origins(plan: Plan, source: ParsedToml, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
+    """Return where the settings come from. For a value that an earlier run has taken from a file, that is the file."""
+    origins = origins_in(source, tables)
+    of_options = {slot: origin for slot, origin in origins.items() if origin.layer is Layer.OPTION}
+    return origins | stored_origins(plan) | of_options
 
 
 def _checked(
@@ -146,8 +161,9 @@ def _checked(
         refuse_mistakes(plan, unread, source, tables)  # before the survey, which takes long
         plan, about_services = driver.survey(plan, source, tables, may_start=may_start)
     without_effect = refuse_mistakes(plan, unread, source, tables)
-    plan, origins = with_saved_cpu(plan, added | origins_in(source, tables))
-    plan = without_replaced(plan, driver.resolved_settings(plan, origins))
+    plan, origins = with_saved_cpu(plan, added | _origins(plan, source, tables))
+    settings = driver.resolved_settings(plan, origins)
+    plan = with_origins(without_replaced(plan, settings), settings)
     # before `resolve`, so that a missing download hides no mistake
     review = review_of_all_nodes(plan, driver.installed_review)
     if mistakes := review.mistakes or [*roll_mistakes(plan)]:

@@ -9,9 +9,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from checkers.text.escaping import printable
 from lab.plan.mistakes import ParsedToml, value_at
 from lab.plan.plan import Plan
-from lab.plan.settings.assignments import SETTING_TABLES, Layer, Origin, Slot, slots_in
+from lab.plan.settings.assignments import SETTING_TABLES, Assignment, Layer, Origin, Slot, assignments_in, slots_in
 from lab.plan.settings.resolved import Context, Resolved
 from lab.systems.interface.modes import Mode, name_in_force
 from lab.systems.interface.versions import version_numbers
@@ -64,3 +65,31 @@ def without_replaced(plan: Plan, settings: Resolved) -> Plan:
     for table, key in settings.replaced_slots():
         del tables[table][key]
     return replace(plan, **tables)
+
+
+# --- A run in another process, and a replay, have only the plan. It tells them the files in which the nodes differ.
+
+
+def with_origins(plan: Plan, settings: Resolved) -> Plan:
+    """Return the plan with the place of each value of a deciding setting in which its nodes differ. The value is part
+    of the entry's key, so that the entry no longer counts once the value is changed."""
+    declared = settings.declared
+    differing = {one.key for one in settings.assignments if one.node}
+    shown = (one for one in settings.assignments if one.key in differing and one.slot and one.origin.file)
+    deciding = (one for one in shown if declared[one.key].deciding and not declared[one.key].secret)
+    return replace(plan, origins={_entry_key(one): str(one.origin) for one in deciding})
+
+
+def stored_origins(plan: Plan) -> dict[Slot, Origin]:
+    """Return the origins that `with_origins` has noted. The values keep the precedence of a plan's own."""
+    origins = {}
+    for one in assignments_in(setting_tables(plan)) if plan.origins else ():
+        if one.slot and (place := plan.origins.get(_entry_key(one))):
+            file, _, line = printable(place).rpartition(":")
+            has_line = file and line.isdecimal() and len(line) < 10
+            origins[one.slot] = Origin(Layer.PLAN, *((file, int(line)) if has_line else (printable(place), 0)))
+    return origins
+
+
+def _entry_key(one: Assignment) -> str:
+    return f"{'.'.join(one.slot or ())}={one.text}"

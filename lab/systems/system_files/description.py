@@ -12,9 +12,10 @@ from lab.plan.load_routes import routes_of
 from lab.plan.plan import Plan
 from lab.plan.settings.declared import Scope
 from lab.plan.topology import Topology, majority
+from lab.systems.interface.node_plans import plans_of_nodes
 from lab.systems.system_files.api import REPLICA, Promise
 from lab.systems.system_files.claims import stall_s
-from lab.systems.system_files.system_file import SystemFile
+from lab.systems.system_files.system_file import SystemFile, promise_strength
 lazy from checkers.history.meta import Gates
 
 WINDOW_S: Final = 3.0
@@ -26,7 +27,7 @@ def description(
     """Return the fields of the meta event beside the claims. Raises PlanError if the file promises more copies than a
     partition has."""
     promise = file.promise(plan)
-    settings = file.workload_settings(plan)
+    settings = file.workload_settings(_plan_of_weakest_node(file, plan))
     fewest = min(map(len, replicas.values()))
     if max(promise.copies, promise.needs.get(REPLICA, 0)) > fewest:
         raise PlanError(
@@ -62,6 +63,10 @@ def description(
             "because": f"{file.name} claims that its timers explain a stall of {longest_stall_s:g} s",
         },
     }
+
+
+def _plan_of_weakest_node(file: SystemFile, plan: Plan) -> Plan:
+    return min(plans_of_nodes(plan, file.declared), key=lambda one: promise_strength(file.promise(one)))
 
 
 def _partitions_by_topic(topology: Topology) -> dict[str, dict[str, int]]:

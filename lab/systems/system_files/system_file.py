@@ -356,13 +356,18 @@ class SystemFile(FileSource):
 # --- The promise that holds in a run whose nodes differ in their settings, or change them or their version.
 
 
+def promise_strength(promise: Promise) -> tuple[int, bool, bool]:
+    """Return a key that orders promises by what an acknowledgement waits for."""
+    return promise.copies, promise.synced, promise.written
+
+
 def _weakest_promise(promises: Sequence[Promise]) -> Promise:
     """Return what holds whichever of these promises the nodes make. The advice is that of the weakest one."""
 
     def most(values: Sequence[float | None]) -> float | None:
         return max((value for value in values if value is not None), default=None)
 
-    weakest = min(promises, key=lambda promise: (promise.copies, promise.synced, promise.written))
+    weakest = min(promises, key=promise_strength)
     successors = [promise.successor for promise in promises if promise.successor]
     resends = [promise.resends for promise in promises if promise.resends is not None]
     return replace(

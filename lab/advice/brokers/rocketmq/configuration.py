@@ -44,7 +44,7 @@ from lab.advice.config_parsing.setting_rules import (
 from lab.advice.findings.unjudged_item import Relevance
 from lab.errors import PlanError, SetupError
 from lab.plan.plan import BROKER, CONTROLLER, CONTROLLERS, DLEDGER, MASTER_SLAVE, ROCKETMQ, ClusterTable, Plan
-from lab.plan.settings.assignments import Layer, Origin
+from lab.plan.settings.assignments import Layer, Origin, assignments_in
 from lab.plan.settings.deployment import Fact
 from lab.plan.settings.formats.text_files import Mark, Place, TextFile, places_text
 from lab.plan.topology import NAMESRV
@@ -358,8 +358,9 @@ def _move_common_settings(reading: Reading, *, has_slaves: bool) -> None:
     """Move the values that masters and slaves share to [broker], with their place in the file of a master."""
     of_masters = reading.tables.get("master", {})
     of_slaves = reading.tables.get("slave", {})
+    differing = [one.key for one in assignments_in(reading.tables) if one.node]
     for name, value in [*of_masters.items()]:
-        if name != "brokerRole" and (not has_slaves or of_slaves.get(name) == value):
+        if name not in ("brokerRole", *differing) and (not has_slaves or of_slaves.get(name) == value):
             reading.tables.setdefault("broker", {})[name] = of_masters.pop(name)
             reading.value_origins["broker", name] = reading.value_origins.pop(("master", name))
             of_slaves.pop(name, None)

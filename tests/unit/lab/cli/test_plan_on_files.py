@@ -14,6 +14,7 @@ from lab.cli.main import main
 from lab.cli.run_and_judge import tables_to_replay, tables_to_run
 from lab.errors import PlanError
 from lab.plan.schedules.cuts import role_cuts
+from lab.plan.settings.sentences import shown_settings
 from lab.plan.topology import topology_of
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables
 from lab.stages.checking.options import RunOptions
@@ -75,7 +76,8 @@ def test_the_asynchronous_pair_loses_until_the_patch_of_the_audit_is_applied():
     subprocess.run(["git", "-C", "conf", "apply", "../fix.patch"], check=True)
     result = lab("run", "cut-destroy-promote", "conf", *LIGHT, "--set", "cluster.aim=broker-b")
     assert result.exit_code == 0, result.output
-    assert check_tables(*tables_to_replay(lossy)).plan.nodes["broker-b-0.brokerRole"] == "ASYNC_MASTER"
+    replayed = map(str, shown_settings(check_tables(*tables_to_replay(lossy)).settings))
+    assert "brokerRole=ASYNC_MASTER on broker-b-0 (b.properties:4)" in replayed
 
 
 def test_a_loss_in_the_synchronous_pair_breaks_its_promise():
@@ -154,11 +156,14 @@ def test_a_plan_follows_the_folder_that_it_names():
     assert (settings["brokerRole"], settings["flushDiskType"]) == ("SYNC_MASTER", "SYNC_FLUSH")
 
 
-def test_an_assessment_aims_at_the_weakest_group_until_its_advice_makes_all_equal():
-    write_pairs(SYNC, ASYNC)
+@pytest.mark.parametrize(("masters", "letter"), [((SYNC, ASYNC), "b"), ((ASYNC, SYNC), "a")])
+def test_an_assessment_aims_at_the_weakest_group_until_its_advice_makes_all_equal(masters, letter):
+    write_pairs(*masters)
     (configuration,) = read_candidates([CONF], None, None, (), None, simulated=True)
     variant, _ = baseline_variant(configuration, common_load([configuration]))
-    assert (variant.plan.simulated, variant.target.of_group("leader")) == (True, "broker-b/leader")
+    assert (variant.plan.simulated, variant.target.of_group("leader")) == (True, f"broker-{letter}/leader")
+    blamed = variant.checked.settings.in_force("brokerRole")
+    assert (blamed.text, str(blamed.origin)) == ("ASYNC_MASTER", f"{letter}.properties:4")
     advised = variant.changed(variant.claims.to_copy.changes)
     assert (advised.claims.copies, advised.plan.nodes) == (2, {})
 
