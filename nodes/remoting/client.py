@@ -86,6 +86,7 @@ class RemotingClient:
         self._on_disconnect = on_disconnect
         self._connections: dict[str, Connection] = {}
         self._opening: dict[str, asyncio.Task[Connection]] = {}
+        self._waiting: dict[str, list[asyncio.Future[Connection]]] = {}
 
     def connected(self, address: str) -> bool:
         """Whether a connection to the address is open now."""
@@ -99,19 +100,22 @@ class RemotingClient:
             return connection
         if self._endpoint.closing:
             raise ConnectFailed(address, "client is closed")
-        task = self._opening.get(address)
-        if task is None:
-            task = self._endpoint.open().create_task(self._open(address))
-            self._opening[address] = task
+        return await self._next_connection(address)
+
+    def _next_connection(self, address: str) -> asyncio.Future[Connection]:
+        """Return a new future for the result of the current attempt to connect, which this starts if there is none.
+
+        Cancelling it leaves the attempt to the other callers. With `asyncio.shield` a refused attempt would cost three
+        more callbacks and a reference cycle, and clients make thousands of them while a broker is down.
+        """
+        loop = self._endpoint.open()
+        if address not in self._opening:
+            task = self._opening[address] = loop.create_task(self._open(address))
+            self._waiting[address] = []
             task.add_done_callback(lambda done: self._opened(address, done))
-        # Several callers may wait for one attempt to connect, and cancelling one of them must not cancel the attempt.
-        try:
-            return await asyncio.shield(task)
-        except asyncio.CancelledError:
-            caller = asyncio.current_task()
-            if task.cancelled() and (caller is None or not caller.cancelling()):
-                raise ConnectFailed(address, "client is closed") from None
-            raise
+        future: asyncio.Future[Connection] = loop.create_future()
+        self._waiting[address].append(future)
+        return future
 
     def call_nowait(self, address: str, command: Command) -> asyncio.Future[Command]:
         """Send a request over an open connection and return the future of its answer; there is no time-out, and the
@@ -204,10 +208,15 @@ class RemotingClient:
         return Connection(self._endpoint)
 
     def _opened(self, address: str, task: asyncio.Task[Connection]) -> None:
-        self._opening.pop(address, None)
-        if not task.cancelled():
-            # Retrieve the exception, since asyncio would report it if all callers were cancelled.
-            task.exception()
+        del self._opening[address]
+        error = ConnectFailed(address, "client is closed") if task.cancelled() else task.exception()
+        for future in self._waiting.pop(address):
+            if future.cancelled():
+                continue
+            if error is None:
+                future.set_result(task.result())
+            else:
+                future.set_exception(error)
 
     def _lost(self, address: str, connection: Connection) -> None:
         if self._connections.get(address) is connection:

@@ -504,6 +504,21 @@ def test_one_connection_serves_callers_that_begin_at_the_same_time() -> None:
     run(body)
 
 
+def test_closing_a_client_fails_the_callers_that_wait_for_a_connection() -> None:
+    async def body() -> None:
+        async with World() as world:
+            client = RemotingClient()
+            callers = [asyncio.ensure_future(client.connect(world.address)) for _ in range(3)]
+            await asyncio.sleep(0)
+            callers[0].cancel()
+            await client.close()
+            cancelled, *failures = await asyncio.gather(*callers, return_exceptions=True)
+            assert isinstance(cancelled, asyncio.CancelledError)
+            assert [str(failure) for failure in failures] == [f"{world.address}: client is closed"] * 2
+
+    run(body)
+
+
 def test_a_socket_may_come_from_elsewhere() -> None:
     async def body() -> None:
         async with World() as world:
