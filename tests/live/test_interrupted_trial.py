@@ -30,7 +30,8 @@ def test_a_signal_leaves_a_verdict_and_a_report(tmp_path, number, unsent, code, 
     options = ["--topic", "orders", "--acknowledged", r"placed (\S+)", "--out", str(tmp_path), "--plan", str(plan)]
     options += ["--env", "SERVERS=${NAMESRV_ADDR}", "--env", f"WORD={WORD}"]
     program = ["sh", "-c", script, "shop", sys.executable, str(SHOP), "place", "orders", "a", unsent]
-    command = python_command("lab", "try", *options, "--", *program)
+    # A shell lets its background jobs ignore SIGINT, and the trial would then last until its time limit.
+    command = ["env", "--default-signal=INT", *python_command("lab", "try", *options, "--", *program)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as trial:
         next(line for line in trial.stdout if "pause of" in line)
         trial.send_signal(number)
