@@ -43,18 +43,6 @@ OF_CONSUMERS = dict.fromkeys(
     ),
     "never-handled",
 )
-RARELY_RUN = (
-    "acknowledges_first",
-    "marks_before_work",
-    "commits_highest_offset",
-    "commits_one_ahead",
-    "commits_buffered",
-    "queues_in_memory",
-    "reports_early",
-    "sends_one_way",
-    "swallows_handler_error",
-    "swallows_send_error",
-)
 
 
 def program(name, *arguments):
@@ -88,13 +76,7 @@ CLUSTERS = [pytest.param(PAIR, id="pair"), pytest.param({}, id="default", marks=
 
 
 @pytest.mark.parametrize("settings", CLUSTERS)
-@pytest.mark.parametrize(
-    ("name", "kind"),
-    [
-        pytest.param(name, kind, marks=[pytest.mark.thorough] * (name in RARELY_RUN))
-        for name, kind in (OF_PRODUCERS | OF_CONSUMERS).items()
-    ],
-)
+@pytest.mark.parametrize(("name", "kind"), (OF_PRODUCERS | OF_CONSUMERS).items())
 def test_a_mistake_is_caught(tmp_path, settings, name, kind):
     code, kinds, output = tried(tmp_path, settings, name)
     assert (code, kind in kinds) == (3 if kind in ("standstill", "unproven") else 1, True), output

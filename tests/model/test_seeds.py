@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from checkers.results.reasons import SentenceKind
-from tests.examples import examples, sampled
+from tests.examples import sampled
 from tests.model.scenario import scenario_of
 from tests.model.trial import trial_of, trial_with
 
-SEEDS = examples(60, 300)
+SEEDS = 300
 SEEDS_OF_A_TEST = 20
 
 RARE_SEEDS = {
