@@ -19,14 +19,14 @@ jobs:
   tests:
     name: ${{ matrix.part }} on Python ${{ matrix.python }}, ${{ matrix.machine }}
     runs-on: ${{ matrix.machine }}
-    timeout-minutes: ${{ matrix.part == 'all' && 330 || 50 }}
+    timeout-minutes: ${{ (matrix.part == 'all' || matrix.part == 'mutants') && 330 || 50 }}
     strategy:
       fail-fast: false
       matrix:
         machine: [ubuntu-24.04]
         python: ["3.15"]
-        # The parts of .ci/run for a change, and `make test-all` at night or on request.
-        part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all"]') }}
+        # The parts of .ci/run for a change, and three longer targets of make at night or on request.
+        part: ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '["quick", "slow", "headlines"]' || '["all", "mutants", "same-results"]') }}
         include:
           - { machine: ubuntu-24.04, python: "3.15", part: wheel }
           - { machine: ubuntu-24.04-arm, python: "3.15", part: wheel }
@@ -35,6 +35,8 @@ jobs:
       PART: ${{ matrix.part }}
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: ${{ matrix.part == 'same-results' && '0' || '1' }} # 0 is the whole history
       - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python }}
@@ -73,8 +75,12 @@ jobs:
           sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - name: Run the tests as root, since power cuts need loop devices
         run: |
-          command=(.ci/run "$PART")
-          if [ "$PART" = all ]; then command=(make test-all); fi
+          case $PART in
+          all) command=(make test-all) ;;
+          mutants) command=(make mutants "SEED=$GITHUB_RUN_NUMBER") ;;
+          same-results) command=(make same-results "BASE=$(git rev-list -1 --first-parent --before='25 hours ago' HEAD)") ;;
+          *) command=(.ci/run "$PART") ;;
+          esac
           cache=/var/tmp/downloads
           mkdir -p "$cache" && sudo chown -R root: "$cache"
           sudo -H env "PATH=$PATH" "CC=$CC" "XDG_CACHE_HOME=$cache" PYTHON=python3 make tools # the quick tests get an empty cache
