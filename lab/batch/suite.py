@@ -191,7 +191,7 @@ class TableRuns:
     def result(self, cell: Cell, **described: Any) -> CellResult:
         """Return a cell with its runs in the order of their seeds. `described` sets further fields of the result."""
         stored = sorted(self.of(cell), key=lambda run: run.seed)  # parallel runs end in any order
-        own = {
+        own: dict[str, Any] = {
             "row": cell.scenario,
             "column": cell.configuration,
             "text": cell.text,

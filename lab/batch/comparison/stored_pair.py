@@ -6,7 +6,7 @@ from lab.batch.table.figures import Run
 from lab.batch.table.result import BatchResult, CellResult
 from lab.stages.results.comparison import RunComparison
 
-_IN_EVERY_TABLE: Final = ("verdict", "lost", "undecided", "rto_s", "undisturbed_p50_ms", "undisturbed_p99_ms")
+_IN_EVERY_TABLE: Final = ("verdict", "lost", "rto_s", "undisturbed_p50_ms", "undisturbed_p99_ms")
 
 
 def pair_result(comparison: RunComparison) -> BatchResult:

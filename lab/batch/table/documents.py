@@ -121,8 +121,11 @@ def fixed_settings(result: BatchResult) -> list[str]:
 
 def _main_sections(result: BatchResult, folder: Path) -> list[Section]:
     brief = Facts([("Tested", _tested(result)), *answer(result)])
-    limits = [Paragraph(Prose(text), is_caution=True) for text in _limits(result)]
-    notes: list[Text] = [*map(Prose, result.notes), *(_remark_text(result, one) for one in _remarks(result))]
+    urgent = [shared for shared in _remarks(result) if shared.remark.kind in _ON_SCREEN]
+    cautions: list[Text] = [*map(Prose, _limits(result)), *(_remark_text(result, shared) for shared in urgent)]
+    limits = [Paragraph(text, is_caution=True) for text in cautions]
+    notes: list[Text] = [*map(Prose, result.notes)]
+    notes += [_remark_text(result, shared) for shared in _remarks(result) if shared not in urgent]
     return [
         Section("", [Title(result.title), brief, Group([main_table(result, folder)], "results"), *limits]),
         Section("Causes", list(_causes(result, folder))),

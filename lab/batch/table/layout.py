@@ -61,8 +61,14 @@ def main_table(result: BatchResult, folder: Path | None = None) -> Table:
     by_key = {(cell.row, cell.column): cell for cell in result.cells}
     for row in dict.fromkeys(cell.row for cell in result.cells):
         cells = (by_key.get((row, column)) for column in result.columns)
-        rows.append([row, *(linked(_summary(cell), cell, folder) if cell else NOTHING for cell in cells)])
+        name = _described(row, next(cell for cell in result.cells if cell.row == row), folder)
+        rows.append([name, *(linked(_summary(cell), cell, folder) if cell else NOTHING for cell in cells)])
     return Table.of([result.axis, *(cells[0].heading or name for name, cells in result.columns.items())], rows)
+
+
+def _described(name: str, cell: CellResult, folder: Path | None) -> Text:
+    """Return the name of a row, and in a document what its plan tests. A matrix draws that instead."""
+    return (name, " ", Span(f"({cell.text})", is_minor=True)) if folder and cell.text and not cell.cut else name
 
 
 def full_table(result: BatchResult, folder: Path) -> Table:
@@ -77,9 +83,8 @@ def _table(result: BatchResult, fields: Sequence[Field], folder: Path | None) ->
 
     labels = [marked(cell.label, cell) for cell in result.cells]
     if result.axis or len(result.cells) > SIDE_BY_SIDE:
-        rows: list[list[Text]] = [
-            [label, *(one.texts[number] for one in fields)] for number, label in enumerate(labels)
-        ]
+        names = map(partial(_described, folder=folder), labels, result.cells, strict=True)
+        rows: list[list[Text]] = [[name, *(one.texts[number] for one in fields)] for number, name in enumerate(names)]
         head = [result.axis, *(one.name for one in fields)]
         if result.cells[0].values and not any(cell.name or cell.row for cell in result.cells):
             return Table.of(head[1:], [row[1:] for row in rows])  # the labels would repeat the varied values
@@ -240,9 +245,11 @@ def _summary(cell: CellResult) -> Text:
     text = ": ".join(filter(None, parts)) or VALID
     if cell.state and not cell.is_settled and cell.runs:
         text += f" ({plain(_state_text(cell))})"
-    is_green = cell.verdict == VALID and not cell.single_copies and not (cell.cut and cell.cut.stops_service)
-    tone: Tone = "valid" if is_green else "unpromised" if cell.single_copies else "stopped"
-    return Span(text, tone if cell.verdict == VALID else verdict_tone(cell.verdict))
+    tone = verdict_tone(cell.verdict)
+    if tone == "valid" and cell.cut:  # green only if nothing was at risk, and the service went on
+        harm: Tone = "unpromised" if cell.single_copies else "stopped" if cell.cut.stops_service else tone
+        tone = harm if cell.cut.sends else "unknown"
+    return Span(text, tone)
 
 
 def what_happened(cell: CellResult) -> str:

@@ -108,7 +108,7 @@ def _drills(request: SuiteRequest) -> BatchResult:
     store_column(request.out / FILE, column)
     left_out = ", ".join(name for name in drills if name not in plans)
     limits = [f"Left out, since they need a real cluster: {left_out}."] if left_out else []
-    return BatchResult(f"Results of the drills on {system}", cells, "drill", "lab suite --drills", limits=limits)
+    return BatchResult(f"Results of the drills: {system}", cells, "drill", "lab suite --drills", limits=limits)
 
 
 def possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, Plan]:

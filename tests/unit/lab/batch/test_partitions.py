@@ -26,7 +26,7 @@ from lab.batch.suite import Execution, TableRuns
 from lab.batch.table.answer import answer, conclusion
 from lab.batch.table.data import publish
 from lab.batch.table.documents import render_page, render_screen
-from lab.batch.table.layout import what_happened
+from lab.batch.table.layout import main_table, what_happened
 from lab.cli.batches import partitions_run
 from lab.cli.main import main
 from lab.errors import ExitCode
@@ -453,6 +453,21 @@ def test_each_cluster_has_its_own_figures_and_answer(matrix_of):
         ["both", "kept serving", "kept serving"],
         ["only-b", "–", "invalid: lost 7 messages; kept serving"],
     ]
+
+
+@pytest.mark.parametrize(
+    ("run", "tone"),
+    [
+        (SERVING, "valid"),
+        (ALONE, "unpromised"),
+        (OUTCOMES["stopping"], "stopped"),
+        (outcome(CourseKind.NOT_MEASURED), "unknown"),
+        (BROKEN, "invalid"),
+    ],
+)
+def test_a_cell_among_several_clusters_is_green_only_if_its_cut_was_harmless(run, tone, matrix_of):
+    matrix = matrix_of({"cut": run}, keys=[("cut", "a"), ("cut", "b")])
+    assert main_table(matrix).rows[0].cells[1].tone == tone
 
 
 def test_an_interrupted_matrix_claims_nothing_about_its_other_cuts_and_goes_on_with_them(matrix_of):

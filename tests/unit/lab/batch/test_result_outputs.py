@@ -26,7 +26,7 @@ def texts_of_cells(table, result):
         return [" | ".join(row[number] for row in table) for number in range(1, len(head))]
     if len(result.columns) == 1:
         return [" | ".join(row[1:]) for row in rows]
-    by_name = {name: texts for name, *texts in rows}
+    by_name = {name.split()[0]: texts for name, *texts in rows}
     return [by_name[cell.row][list(result.columns).index(cell.column)] for cell in result.cells]
 
 
