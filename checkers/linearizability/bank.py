@@ -88,7 +88,10 @@ class _Balances:
         if not set(map(type, held)) <= {int}:
             raise TypeError("a balance is a whole number")
         self._held = _summable(held)
-        self._account_numbers, self.accounts = numbered(accounts)
+        first = accounts[: len(results[0])] if results else []
+        is_repeated = accounts == first * len(results)  # as in most histories
+        numbers, self.accounts = numbered(first if is_repeated else accounts)
+        self._account_numbers = np.tile(numbers, len(results)) if is_repeated else numbers
 
     def totals(self) -> list[int | None]:
         """Return the sum of each read's balances, None if one of them is negative."""
@@ -129,14 +132,25 @@ class _BankHistory:
 
     def __init__(self, source: Sequence[Operation]) -> None:
         self.ops = one_row_each(source)
-        self.read_rows = [row for row, op in enumerate(source) if op.f == READ and op.outcome == "ok"]
-        self.transfer_rows = [row for row, op in enumerate(source) if op.f == "transfer" and op.outcome != "fail"]
+        self.read_rows: list[int] = []
+        self.transfer_rows: list[int] = []
+        results = []
+        transfers = []
+        is_regular = True
         try:
-            self.reads = _Balances([source[row].result for row in self.read_rows])
-            arguments = [source[row].argument for row in self.transfer_rows]
-            amounts = map(itemgetter("amount"), arguments)
-            is_regular = set(map(type, amounts)) <= {int} and {op.f for op in source} <= {READ, "transfer"}
-            self.transfer_numbers, self.transfers = numbered(list(map(_TRANSFER, arguments)))
+            for row, op in enumerate(source):
+                if op.f == READ:
+                    if op.outcome == "ok":
+                        self.read_rows.append(row)
+                        results.append(op.result)
+                elif op.f != "transfer":
+                    is_regular = False
+                elif op.outcome != "fail":
+                    self.transfer_rows.append(row)
+                    transfers.append(_TRANSFER(op.argument))
+            is_regular &= set(map(type, map(itemgetter(2), transfers))) <= {int}
+            self.reads = _Balances(results)
+            self.transfer_numbers, self.transfers = numbered(transfers)
         except KeyError, TypeError:
             is_regular = False
         if not is_regular:
