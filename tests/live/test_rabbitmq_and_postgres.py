@@ -36,7 +36,7 @@ def test_a_leader_that_has_lost_its_disk_joins_again(queue_type, code, rabbitmq,
     options = ("--system", "rabbitmq", "--set", f"topic.x-queue-type={queue_type}", "--only", "destroy-leader")
     judged = lab(tmp_path, "assess", *options, "--no-advice")
     assert judged.code == code, judged.out
-    assert "An empty node needs an operator" in (tmp_path / "assess-rabbitmq/assessment.md").read_text()
+    assert "An empty node needs an operator" in (tmp_path / "assess-rabbitmq/assessment.html").read_text()
 
 
 def test_a_classic_queue_keeps_only_persistent_messages(tmp_path):
