@@ -35,6 +35,10 @@ class MachineStall(msgspec.Struct, frozen=True):
     end: int
 
 
+MIN_PRESSURE_SHARE: Final = 0.6
+"""If processes wait for a CPU for this share of the time, it shows in latencies."""
+
+
 class CpuReading(msgspec.Struct, frozen=True, omit_defaults=True):
     """The value of an event ``machine-cpu``. The durations are counters of the kernel, so only differences matter."""
 

@@ -41,12 +41,12 @@ class Executor(Protocol):
 class SharesMachine(Protocol):
     """An executor whose runs compete for this machine's CPUs. It can tell how far they have come, and rank them."""
 
-    def lower_start_priority(self, name: str) -> None:
-        """Keep the priority of this run low until its cluster has started. Call it a few times a second."""
+    def set_priority(self, name: str, *, is_low: bool) -> None:
+        """Give the run of this name a low CPU priority, or the usual one. Call it a few times a second."""
         ...
 
-    def has_ended(self, name: str, phase: Phase) -> bool:
-        """Return whether the run of this name still goes on, and has left this phase behind."""
+    def ended_phases(self, name: str) -> set[Phase]:
+        """Return the phases that the run of this name has left behind; none if it does not go on."""
         ...
 
 
@@ -85,19 +85,22 @@ class LocalExecutor:
         """Start a run."""
         return self._threads.submit(self._carry_out, plan, name)
 
-    def has_ended(self, name: str, phase: Phase) -> bool:
+    def ended_phases(self, name: str) -> set[Phase]:
         """See `SharesMachine`."""
         with self._lock:
-            return any(process.has_ended(phase) for process, its_name in self._running.items() if its_name == name)
+            return {phase for process in self._named(name) for phase in process.ended_phases()}
 
-    def lower_start_priority(self, name: str) -> None:
+    def set_priority(self, name: str, *, is_low: bool) -> None:
         """See `SharesMachine`."""
         with self._lock:
-            for process in (process for process, its_name in self._running.items() if its_name == name):
-                if process.has_ended(Phase.START):
-                    process.start_priority.restore()
+            for process in self._named(name):
+                if is_low:
+                    process.priority.lower(is_for_good=Phase.DRAIN in process.ended_phases())
                 else:
-                    process.start_priority.lower()
+                    process.priority.restore()
+
+    def _named(self, name: str) -> list[RunProcess]:
+        return [process for process, its_name in self._running.items() if its_name == name]
 
     def end_running(self) -> None:
         """See `EndsRuns`."""

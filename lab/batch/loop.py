@@ -9,10 +9,10 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Final
 
-from lab.batch.admission import Admission, Demand
+from lab.batch.admission import Admission, Demand, OngoingRun
 from lab.batch.executors import EndsRuns, Executor, SharesMachine
 from lab.batch.forking_executor import ForkingExecutor
 from lab.errors import PlanError
@@ -36,12 +36,17 @@ class Job:
     had_company: bool = False
     """Whether other runs of the batch went on before its load had ended."""
     ended_phases: set[Phase] = field(default_factory=set)
-    """Is followed only in a batch with an admission."""
+    """Is followed only for real runs on this machine."""
 
     @property
     def is_under_load(self) -> bool:
         """Whether its load is still to end. After that, other runs cannot lengthen its downtimes."""
         return Phase.RECOVERY not in self.ended_phases
+
+    @property
+    def has_cluster(self) -> bool:
+        """Whether its nodes are up, so that it has timers and deadlines. Its start and its judging can wait."""
+        return Phase.START in self.ended_phases and Phase.DRAIN not in self.ended_phases
 
 
 class Batch[AnyJob: Job](ABC):
@@ -74,11 +79,12 @@ class Batch[AnyJob: Job](ABC):
     def carry_out(self) -> None:
         """Carry out runs until none is due and none goes on. After an exception, `running` has those without result."""
         while True:
-            self._follow_machine()
+            self._follow_phases()
             while len(self.running) < self.executor.slots and not self.is_over() and (job := self.next_job()):
                 self.running[self._started(job)] = job
             for job in self.running.values():
                 job.had_company |= len(self.running) > 1 and job.is_under_load
+            self._rank_runs()
             self.note_running()
             if not self.running:
                 return
@@ -87,13 +93,9 @@ class Batch[AnyJob: Job](ABC):
             self._take_results()
 
     def admits(self, demand: Demand) -> bool:
-        """Return whether the machine has room for another run, and count that as started if so."""
-        if self.admission is None:
-            return True
-        others = [
-            replace(self.expected_demand(job), is_draining=not job.is_under_load) for job in self.running.values()
-        ]
-        return self.admission.admit(demand, others)
+        """Return whether the machine has room for another run."""
+        others = [OngoingRun(job.name, self.expected_demand(job), job.ended_phases) for job in self.running.values()]
+        return self.admission is None or self.admission.admits(demand, others)
 
     def await_running(self, timeout_s: float) -> None:
         """Take the results of the runs that end within this time, and start no other."""
@@ -108,17 +110,17 @@ class Batch[AnyJob: Job](ABC):
             wait(self.running, TICK_S)
         yield from ((job, result) for result, job in self.running.items() if result.done() and not result.exception())
 
-    def _follow_machine(self) -> None:
-        """Measure the load, note which phases the runs have ended, and let a start that needs several CPUs give way to
-        the other runs."""
-        if self.admission is None:
-            return
-        self.admission.sample()
+    def _follow_phases(self) -> None:
         if isinstance(self.executor, SharesMachine):
             for job in self.running.values():
-                job.ended_phases |= {phase for phase in Phase if self.executor.has_ended(job.name, phase)}
-                if job.had_company and job.demand.start_cpus > 1:
-                    self.executor.lower_start_priority(job.name)
+                job.ended_phases |= self.executor.ended_phases(job.name)
+
+    def _rank_runs(self) -> None:
+        """Give the runs that start or are judged a low priority, as long as the cluster of another one is up."""
+        if isinstance(self.executor, SharesMachine):
+            is_any_up = any(job.has_cluster for job in self.running.values())
+            for job in self.running.values():
+                self.executor.set_priority(job.name, is_low=is_any_up and not job.has_cluster)
 
     def _started(self, job: AnyJob) -> Future[Outcome]:
         try:

@@ -1,4 +1,4 @@
-"""Measures the CPU time and the memory that are free for this process: on the machine, and in its cgroups."""
+"""Measures the free CPU time and memory of this machine and its cgroups, and how long processes wait for a CPU."""
 
 import contextlib
 import os
@@ -8,7 +8,7 @@ from pathlib import Path
 import psutil
 
 from lab.hosts.kernel.cgroups import THIS_PROCESS
-from lab.hosts.kernel.machine_counters import free_memory_bytes, limited_cgroups, read_fields, read_number
+from lab.hosts.kernel.machine_counters import cpu_reading, free_memory_bytes, limited_cgroups, read_fields, read_number
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +25,8 @@ class MachineLoad:
 
     budgets: dict[str, CpuBudget]
     free_bytes: int
+    waited_s: float = 0.0
+    """For how long some process has waited for a CPU, by the counter from which a run warns of a busy machine."""
 
     @property
     def cpus(self) -> float:
@@ -38,7 +40,7 @@ def machine_load(process: Path = THIS_PROCESS) -> MachineLoad:
     for folder in limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit
             budgets[str(folder)] = _quota(folder)
-    return MachineLoad(budgets, free_memory_bytes(process))
+    return MachineLoad(budgets, free_memory_bytes(process), cpu_reading(process).pressure_ns / 1e9)
 
 
 def _machine_budget() -> CpuBudget:

@@ -7,7 +7,7 @@ from lab.batch.admission import Demand
 from lab.stages.checking.checked_plan import CheckedPlan
 from lab.systems.registry import driver_of
 
-COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
+COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8)
 CPUS_WITH_TIMER_SLACK: Final = 0.07
 """What such a node needs on average if its timers may fire late."""
 LEAST_CPUS_OF_COSTLY_RUN: Final = 0.5
@@ -33,6 +33,5 @@ def _usual_demand(checked: CheckedPlan) -> Demand:
         cpus=max(nodes * node_cpus, LEAST_CPUS_OF_COSTLY_RUN),
         memory_bytes=nodes * COSTLY_NODE.memory_bytes,
         start_cpus=nodes * COSTLY_NODE.start_cpus,
-        start_s=COSTLY_NODE.start_s,
         least_cpus=LEAST_CPUS_OF_COSTLY_RUN,
     )

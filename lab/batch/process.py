@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from checkers.results.verdict import Verdict
-from lab.batch.start_priority import StartPriority
+from lab.batch.run_priority import RunPriority
 from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, SetupError
 from lab.interpreter import python_command
 from lab.plan.plan import Plan
@@ -112,7 +112,7 @@ class RunProcess:
         except BaseException:
             self._folder.cleanup()
             raise
-        self.start_priority = StartPriority(self._process.pid)
+        self.priority = RunPriority(self._process.pid)
 
     def _start(
         self, plan: AnyPlan, out: str | Path, replayed: RunDir | None, options: Mapping[str, Any]
@@ -135,9 +135,9 @@ class RunProcess:
                 start_new_session=True,  # Ctrl-C reaches only the caller, which then ends the run in order
             )
 
-    def has_ended(self, phase: Phase) -> bool:
-        """Return whether the run has left this phase behind."""
-        return (self._ended_phases / phase).exists()
+    def ended_phases(self) -> set[Phase]:
+        """Return the phases that the run has left behind."""
+        return {Phase(name) for name in os.listdir(self._ended_phases)}
 
     def verdict(self) -> Verdict:
         """Wait for the verdict. Raises the LabError that the run ended with."""

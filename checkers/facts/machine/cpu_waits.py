@@ -13,12 +13,12 @@ from checkers.facts.facts import Facts
 from checkers.facts.faults.fault_effects import Effect
 from checkers.history.lab_events import (
     MACHINE_CPU,
+    MIN_PRESSURE_SHARE,
     CpuReading,
 )
 
 MIN_THROTTLED_SHARE: Final = 0.1
-MIN_PRESSURE_SHARE: Final = 0.6
-"""From these shares of the time on, the lack of CPUs shows in latencies."""
+"""From this share of the time on, the lack of CPUs shows in latencies."""
 
 MIN_BUSY_SHARE: Final = 0.6
 """A node is busy between two polls if it runs, or waits for a CPU, for this share of the time."""

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from lab.batch.admission import Admission, Demand
+from checkers.history.lab_events import MIN_PRESSURE_SHARE
+from lab.batch.admission import WINDOW_S, Admission, Demand, OngoingRun
 from lab.batch.machine_load import CpuBudget, MachineLoad, machine_load
 from lab.batch.suite_cells import Cell, CellRun, expected_demand
 from lab.hosts.kernel.cgroups import Cgroup
@@ -20,51 +21,74 @@ from lab.recording.phases import Phase, PhaseMeter, Use, read_phases
 from lab.stages.results.outcome import Outcome
 
 GIB = 1 << 30
-RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.0, start_s=4.0)
+RUN = Demand(cpus=0.5, memory_bytes=GIB, start_cpus=2.5)
 LARGE = replace(RUN, cpus=2.0)
+RESERVING = replace(RUN, cpus=0.1, least_cpus=0.5)
+LOADED = (Phase.START, Phase.TOPICS)
+DRAINING = (*LOADED, Phase.FAULTS, Phase.RECOVERY)
 
 
-def admits_second(*, after_s=9.0, busy=0.5, quota=4.0, used_of_quota=0.5, free=(16, 15), running=1, run=RUN):
+def admits_further(
+    *, before=LOADED, ended=LOADED, busy=0.5, waits=0.0, quota=4.0, used_of_quota=0.5, free=(16, 15), count=1, run=RUN
+):
+    """The runs that go on had left the phases `before` behind when the window began; None if they had not started."""
     now = SimpleNamespace(s=0.0)
 
     def measure():
         budgets = {"machine": CpuBudget(4, busy * now.s), "cgroup": CpuBudget(quota, used_of_quota * now.s)}
-        return MachineLoad(budgets, int(free[now.s > 0] * GIB))
+        return MachineLoad(budgets, int(free[now.s > 0] * GIB), waits * now.s)
+
+    def ask(phases):
+        now.s += WINDOW_S
+        return admission.admits(run, [OngoingRun(str(number), run, phases) for number in range(count)])
 
     admission = Admission(measure, lambda: now.s)
-    assert admission.admit(RUN, []), "a single run starts on any machine"
-    now.s = after_s
-    admission.sample()
-    return admission.admit(run, [run] * running)
+    assert admission.admits(RUN, []), "a single run starts on any machine"
+    if before is not None:
+        ask(before)
+    return ask(ended)
 
 
 @pytest.mark.parametrize(
     ("with_room", "without"),
     [
-        ({"busy": 3.0}, {"busy": 3.5}),
-        ({"quota": 2.0}, {"quota": 2.0, "used_of_quota": 1.5}),
-        ({"busy": 1.5}, {"busy": 1.5, "after_s": 2.0}),
-        ({"busy": 3.0}, {"busy": 3.0, "after_s": 5.0}),
-        ({"running": 6}, {"running": 7}),
-        ({"run": LARGE, "busy": 2.5}, {"run": LARGE, "busy": 2.7}),
-        ({"run": LARGE}, {"run": LARGE, "running": 2}),
-        ({"free": (3, 2)}, {"free": (2, 1)}),
-        ({"free": (9, 5)}, {"free": (7, 3)}),
-    ],
-    ids=[
-        "other processes",
-        "quota",
-        "a start is ahead",
-        "a load is ahead",
-        "runs that wait",
-        "a second large run needs half of its average",
-        "a third large run",
-        "memory",
-        "runs are larger than expected",
+        pytest.param({"busy": 2.0}, {"busy": 2.5}, id="other processes"),
+        pytest.param({"waits": 0.3}, {"waits": 0.45}, id="processes wait although CPUs are free"),
+        pytest.param({"quota": 2.0}, {"quota": 2.0, "used_of_quota": 1.0}, id="quota"),
+        pytest.param({"before": (), "ended": ()}, {"before": None, "ended": ()}, id="a start is not measured yet"),
+        pytest.param({"busy": 2.0}, {"busy": 2.0, "before": (Phase.START,)}, id="a load is not measured yet"),
+        pytest.param({"busy": 2.5, "ended": DRAINING}, {"busy": 2.5}, id="a load has ended"),
+        pytest.param({"count": 4}, {"count": 5}, id="runs that wait for a timer"),
+        pytest.param({"run": RESERVING, "count": 6}, {"run": RESERVING, "count": 7}, id="reserves for restarts"),
+        pytest.param({"run": LARGE, "busy": 1.5}, {"run": LARGE, "busy": 2.0}, id="a second large run counts half"),
+        pytest.param({"run": LARGE}, {"run": LARGE, "count": 2}, id="a third large run"),
+        pytest.param({"free": (3, 2)}, {"free": (2, 1)}, id="memory"),
+        pytest.param({"free": (9, 5)}, {"free": (7, 3)}, id="runs are larger than expected"),
     ],
 )
 def test_what_keeps_a_run_waiting(with_room, without):
-    assert (admits_second(**with_room), admits_second(**without)) == (True, False)
+    assert (admits_further(**with_room), admits_further(**without)) == (True, False)
+
+
+@pytest.mark.parametrize("run_cpus", [0.15, 0.2, 0.25])
+@pytest.mark.parametrize("power", [1.2, 2])
+def test_runs_that_need_more_or_less_than_their_estimate_fill_two_cpus_without_a_warning(run_cpus, power):
+    """The pressure is a `power` of the CPUs' use. A start takes half a second, and the load begins after three."""
+    began_s = []
+    total = SimpleNamespace(s=0.0, used_s=0.0, waited_s=0.0)
+    admission = Admission(
+        lambda: MachineLoad({"machine": CpuBudget(2, total.used_s)}, 64 * GIB, total.waited_s), lambda: total.s
+    )
+    while total.s < 40:
+        ended = [LOADED[: (total.s >= at_s + 0.5) + (total.s >= at_s + 3)] for at_s in began_s]
+        if admission.admits(Demand(), [OngoingRun(str(at), Demand(), phases) for at, phases in enumerate(ended)]):
+            began_s.append(total.s)
+        busy = sum((0.7, 0.05, run_cpus)[len(phases)] for phases in ended)
+        total.s += 0.25
+        total.used_s += 0.25 * busy
+        total.waited_s += 0.25 * (busy / 2) ** power
+    assert len(began_s) >= 5, "the nine cells of a matrix take two rounds"
+    assert (len(began_s) * run_cpus / 2) ** power < MIN_PRESSURE_SHARE
 
 
 VERSION_2 = {
@@ -133,9 +157,9 @@ def ended_run(cluster, start_cpu_s, load_cpu_s):
 def test_the_use_of_earlier_runs_of_the_same_cluster_replaces_the_estimate():
     cell = Cell("pause", "", "", None, 1, 1, demand=RUN, cluster="small")
     ended = [ended_run("small", 10, 5), ended_run("small", 20, 15), ended_run("large", 90, 90), ended_run("", 1, 1)]
-    assert expected_demand(cell, ended) == Demand(cpus=0.2, memory_bytes=GIB, start_cpus=1.5, start_s=10)
+    assert expected_demand(cell, ended) == Demand(cpus=0.2, memory_bytes=GIB, start_cpus=1.5)
     assert expected_demand(replace(cell, cluster="large"), ended).cpus == RUN.cpus
-    assert expected_demand(replace(cell, demand=replace(RUN, least_cpus=0.3)), ended).cpus == 0.3
+    assert expected_demand(replace(cell, demand=replace(RUN, least_cpus=0.3)), ended).reserved_cpus == 0.3
     assert expected_demand(cell, ended[2:]) == expected_demand(replace(cell, cluster=""), ended) == RUN
     assert expected_demand(cell, [msgspec.structs.replace(ended[0], outcome=Outcome())]) == RUN
 

@@ -28,36 +28,42 @@ class PlayedRuns(LocalExecutor):
         self.now_s = 0
         self.began_s = {}
         self.futures = {}
+        self.low_phases = set()  # the number of a run, and a phase in which it had a low priority
 
     def submit(self, plan, name):
         self.began_s[name], self.futures[name] = self.now_s, Future()
         return self.futures[name]
 
-    def has_ended(self, name, phase):
-        return self.now_s >= self.began_s[name] + PHASE_S * (PHASES.index(phase) + 1)
+    def ended_phases(self, name):
+        return set(PHASES[: (self.now_s - self.began_s[name]) // PHASE_S])
+
+    def set_priority(self, name, *, is_low):
+        if is_low:
+            self.low_phases.add((list(self.began_s).index(name), PHASES[len(self.ended_phases(name))]))
 
     def tick(self):
         self.now_s += 1
         for name, future in self.futures.items():
-            if self.has_ended(name, Phase.JUDGING) and not future.done():
+            if Phase.JUDGING in self.ended_phases(name) and not future.done():
                 future.set_result(Outcome(verdict="valid"))
 
     def phase_of_first_when_last_began(self):
+        """Return None if the first run was over."""
         first_s, *_, last_s = self.began_s.values()
         return [*PHASES, None][(last_s - first_s) // PHASE_S]
 
 
 def played(cells, tmp_path, monkeypatch):
-    """Return the phase of the first run when the last one began (None if it was over), and whether it had company."""
+    """Return the executor after it has played the cells, and their results."""
     cells = [replace(cell, scenario=f"run{number}") for number, cell in enumerate(cells)]
     with PlayedRuns(tmp_path) as runs, ResultFile(tmp_path / FILE, (), CellRun, Silent()) as results:
         monkeypatch.setattr(CellBatch, "_wait_briefly", runs.tick)
         admission = Admission(lambda: MachineLoad({"machine": CpuBudget(2, 0)}, 64 << 30), lambda: runs.now_s)
         CellBatch(cells, results, runs, lambda *_: Plan(), repeat=None, show=Silent(), admission=admission).carry_out()
-        return runs.phase_of_first_when_last_began(), results.results[0].had_company
+        return runs, results.results
 
 
-USUAL = Cell("", "", "", "valid", seed=1, rate=10, demand=Demand(cpus=0.5))
+USUAL = Cell("", "", "", "valid", seed=1, rate=10, demand=Demand(cpus=0.4, start_cpus=0.1))
 ALONE = replace(USUAL, is_alone=True)
 ALONE_IN_FAULTS = replace(ALONE, alone_through=Phase.FAULTS)
 
@@ -76,13 +82,13 @@ ALONE_IN_FAULTS = replace(ALONE, alone_through=Phase.FAULTS)
     ],
 )
 def test_the_phase_in_which_a_run_lets_the_next_one_begin(cells, phase, had_company, tmp_path, monkeypatch):
-    assert played(cells, tmp_path, monkeypatch) == (phase, had_company)
+    runs, results = played(cells, tmp_path, monkeypatch)
+    assert (runs.phase_of_first_when_last_began(), results[0].had_company) == (phase, had_company)
 
 
-@pytest.mark.parametrize(("start_cpus", "runs", "lowered"), [(1.1, 2, 2), (1.1, 1, 0), (0.7, 2, 0)])
-def test_only_a_costly_start_beside_other_runs_gives_way(start_cpus, runs, lowered, tmp_path, monkeypatch):
-    names = set()
-    monkeypatch.setattr(PlayedRuns, "lower_start_priority", lambda _, name: names.add(name))
-    monkeypatch.setattr(PlayedRuns, "phase_of_first_when_last_began", lambda _: None)
-    played([replace(USUAL, demand=Demand(cpus=0.5, start_cpus=start_cpus))] * runs, tmp_path, monkeypatch)
-    assert len(names) == lowered
+@pytest.mark.parametrize(
+    ("cells", "low_phases"),
+    [([USUAL], set()), ([ALONE, ALONE], set()), ([ALONE, USUAL], {(1, Phase.START), (0, Phase.JUDGING)})],
+)
+def test_a_start_and_a_judging_give_way_only_to_a_cluster_that_is_up(cells, low_phases, tmp_path, monkeypatch):
+    assert played(cells, tmp_path, monkeypatch)[0].low_phases == low_phases

@@ -11,6 +11,7 @@ from lab.batch.real_search import search_runs
 from lab.batch.real_search.examined_run import ExaminedRun
 from lab.batch.result_file import ResultFile
 from lab.plan.plan import Plan
+from lab.recording.phases import Phase
 from lab.show import Silent
 
 RUN_S = 100
@@ -18,7 +19,7 @@ RUNS = 8
 
 
 class TwoCpus:
-    """An executor and its machine. Each measurement takes a simulated second, and a run `RUN_S`."""
+    """An executor and its machine. Each tick takes a simulated second, and a run `RUN_S`."""
 
     slots = RUNS + 1
 
@@ -34,26 +35,28 @@ class TwoCpus:
         self.most_runs = max(self.most_runs, len(self.ends_s))
         return future
 
-    def lower_start_priority(self, name):
+    def set_priority(self, name, *, is_low):
         pass
 
-    def has_ended(self, name, phase):
-        return False
+    def ended_phases(self, name):
+        return {Phase.START, Phase.TOPICS}
 
-    def measure(self):
+    def tick(self):
         self.now_s += 1
         for future, end_s in list(self.ends_s.items()):
             if end_s <= self.now_s:
                 del self.ends_s[future]
                 future.set_result(ExaminedRun(verdict="valid"))
+
+    def measure(self):
         return MachineLoad({"machine": CpuBudget(2, self.busy_cpus * self.now_s)}, 64 << 30)
 
 
-@pytest.mark.parametrize(("busy_cpus", "run_cpus", "most_runs"), [(0, 0.4, 4), (0, 0.8, 2), (2, 0.4, 1)])
+@pytest.mark.parametrize(("busy_cpus", "run_cpus", "most_runs"), [(0, 0.3, 4), (0, 0.8, 2), (2, 0.4, 1)])
 def test_the_free_cpu_time_decides_how_many_runs_overlap(tmp_path, monkeypatch, busy_cpus, run_cpus, most_runs):
     machine = TwoCpus(busy_cpus)
     monkeypatch.setattr(search_runs, "Admission", partial(Admission, machine.measure, lambda: machine.now_s))
-    monkeypatch.setattr("lab.batch.loop.TICK_S", 0)
+    monkeypatch.setattr(search_runs.SearchRuns, "_wait_briefly", machine.tick)
     ended = []
     demand = Demand(cpus=run_cpus)
     with ResultFile(tmp_path / "results.jsonl", {}, search_runs.SearchRun, Silent()) as results:

@@ -233,7 +233,7 @@ OTHER_WRITERS = {
     "lab/batch/fork_server.py": "stderr of a run's process",
     "lab/batch/process.py": "the arguments and stderr of a run's process",
     "lab/batch/result_file.py": "a journal, which is appended to",
-    "lab/batch/start_priority.py": "the priority of a session, in /proc",
+    "lab/batch/run_priority.py": "the priority of a session, in /proc",
     "lab/cli/options/as_root.py": "passes variables to sudo",
     "lab/cli/run_process.py": "passes a result to the parent process",
 }

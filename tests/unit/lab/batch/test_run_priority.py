@@ -1,4 +1,4 @@
-"""A starting run gives way to others, and has its usual priority again before its load begins."""
+"""A run that starts or is judged gives way to others, and has its usual priority again before its load begins."""
 
 import os
 import subprocess
@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.batch.start_priority import EXTRA_NICENESS, StartPriority
+from lab.batch.run_priority import EXTRA_NICENESS, RunPriority
 from lab.hosts.kernel.netns import is_machine_root
 
 LOWEST = 19
@@ -42,7 +42,7 @@ def session_niceness(pid):
 def test_all_processes_of_a_run_get_their_priority_back(run):
     pid, start_node = run
     usual = niceness(0)
-    priority = StartPriority(pid)
+    priority = RunPriority(pid)
     first = start_node()
     priority.lower()
     late = start_node()
@@ -54,8 +54,10 @@ def test_all_processes_of_a_run_get_their_priority_back(run):
     assert not has_autogroups or session_niceness(first) == 0
 
 
-def test_a_user_who_could_not_raise_it_again_keeps_the_priority(run, monkeypatch):
-    monkeypatch.setattr("lab.batch.start_priority.is_machine_root", lambda: False)
+def test_a_user_who_could_not_raise_it_again_keeps_the_priority_until_the_judging(run, monkeypatch):
+    monkeypatch.setattr("lab.batch.run_priority.is_machine_root", lambda: False)
     pid, _ = run
-    StartPriority(pid).lower()
+    RunPriority(pid).lower()
     assert niceness(pid) == niceness(0)
+    RunPriority(pid).lower(is_for_good=True)
+    assert niceness(pid) == min(niceness(0) + EXTRA_NICENESS, LOWEST)

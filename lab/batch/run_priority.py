@@ -1,4 +1,4 @@
-"""Gives a run a low CPU priority while its cluster starts, so that it does not delay runs that measure a downtime.
+"""Gives a run a low CPU priority while it starts or is judged, so that it does not delay runs that measure times.
 
 Starting six JVMs takes both cores of a small machine for seconds. At equal priority, a broker that another run restarts
 meanwhile gets a quarter of a core, and that run has to be repeated.
@@ -17,20 +17,20 @@ EXTRA_NICENESS: Final = 10
 """This leaves a process about a tenth of the CPU time that a competing one gets."""
 
 
-class StartPriority:
-    """The priority of the run whose process has this id and leads a session of its own.
-
-    Only root may raise a priority again, so for other users nothing changes.
-    """
+class RunPriority:
+    """The priority of the run whose process has this id and leads a session of its own."""
 
     def __init__(self, pid: int) -> None:
         self._pid = pid
         self._usual_niceness = os.getpriority(os.PRIO_PROCESS, 0)
         self._lowered: set[int] = set()
 
-    def lower(self) -> None:
-        """Lower the priority of the run's present processes. Call it again and again, since the run starts more."""
-        if not is_machine_root():
+    def lower(self, *, is_for_good: bool = False) -> None:
+        """Lower the priority of the run's present processes. Call it again and again, since the run starts more.
+
+        Only root may raise a priority again. For other users nothing changes unless it may stay low (`is_for_good`).
+        """
+        if not (is_for_good or is_machine_root()):
             return
         for pid in self._processes() - self._lowered:
             _set_niceness(pid, self._usual_niceness + EXTRA_NICENESS, EXTRA_NICENESS)
