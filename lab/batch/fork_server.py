@@ -33,6 +33,7 @@ MODULES_OF_RUNS: Final = (
     "lab.stages.loading.service_watch",
     "lab.stages.results.index_page",
     "lab.stages.results.judged_run",
+    "checkers.report.html",
     "checkers.linearizability.compiled",
     "checkers.linearizability.logs",
     "checkers.linearizability.queue_checker",

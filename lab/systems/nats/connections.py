@@ -19,6 +19,7 @@ from lab.systems.system_files.kept_connections import kept
 CLIENT_PORT: Final = 4222
 MONITORING_PORT: Final = 8222
 _ONCE: Final = {"allow_reconnect": False, "max_reconnect_attempts": 1, "reconnect_time_wait": 0, "connect_timeout": 1}
+_PARAMETERS: Final = inspect.signature(Connection.connect).parameters
 
 
 class PageRefusedError(OSError):
@@ -37,8 +38,7 @@ async def connect(node: Node, **arguments: Any) -> Connection:
 
 def fixed_options() -> dict[str, tuple[object, object]]:
     """Return the arguments that `connect` changes, each with the default of the installed library."""
-    parameters = inspect.signature(Connection.connect).parameters
-    return {name: (value, parameters[name].default) for name, value in _ONCE.items()}
+    return {name: (value, _PARAMETERS[name].default) for name, value in _ONCE.items()}
 
 
 class Connector:
@@ -53,7 +53,7 @@ class Connector:
         self._arguments = dict(arguments)
         self._node = nodes[0]
         self._is_lame_duck = False
-        if "lame_duck_mode_cb" in inspect.signature(Connection.connect).parameters:  # older libraries lack it
+        if "lame_duck_mode_cb" in _PARAMETERS:  # older libraries lack it
             self._arguments["lame_duck_mode_cb"] = self._note_lame_duck
 
     async def open(self) -> Connection:
