@@ -1,7 +1,7 @@
 """Counts and formats the message ids (keys) that a user's programs print, and splits batches such as "a,b"."""
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 SHOWN: Final = 10
@@ -86,8 +86,10 @@ def split_batch(text: str) -> list[str]:
 
 def printing_times_by_key(printed_ns: Mapping[str, int]) -> dict[str, int]:
     """Return when each key was printed, given when each text was. A text may be one key, or a batch of keys."""
+    if _are_bare_keys(printed_ns := dict(printed_ns)):
+        return printed_ns
     times_ns = {}
-    for text, t_ns in dict(printed_ns).items():
+    for text, t_ns in printed_ns.items():
         for key in (*split_batch(text), text):
             times_ns[key] = t_ns
     return times_ns
@@ -95,4 +97,11 @@ def printing_times_by_key(printed_ns: Mapping[str, int]) -> dict[str, int]:
 
 def possible_keys(texts: Iterable[str]) -> list[str]:
     """Return every message key that these printed texts may stand for: "a,b" gives "a,b", "a" and "b"."""
-    return list(dict.fromkeys(key for text in texts for key in (text, *_split_at_commas(text))))
+    if _are_bare_keys(distinct := dict.fromkeys(texts)):
+        return list(distinct)
+    return list(dict.fromkeys(key for text in distinct for key in (text, *_split_at_commas(text))))
+
+
+def _are_bare_keys(texts: Collection[str]) -> bool:
+    """Return whether no text is a batch or has punctuation around it. That is usual, and spares splitting each."""
+    return "," not in "".join(texts) and [text.strip(DELIMITERS) for text in texts] == list(texts)

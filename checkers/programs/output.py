@@ -29,9 +29,10 @@ class KeyLines:
         process_keys = self._keys_of_newest_process.setdefault(program, set())
         for key in keys:
             self.first_ns.setdefault(key, t_ns)
-            self.counts[key] += 1
-        self.processes.update(key for key in keys if key not in process_keys)
-        process_keys.update(keys)
+            self.counts[key] = self.counts.get(key, 0) + 1
+            if key not in process_keys:
+                process_keys.add(key)
+                self.processes[key] = self.processes.get(key, 0) + 1
         self.lines.append(keys)
         self.lines_ns.append(t_ns)
 
@@ -89,7 +90,7 @@ class RecordedProgram:
         self._has_last_crash = False
         self._starts: list[tuple[int, int]] = []  # of each process: its time, and the handled lines before it
         for seen in observations:
-            if isinstance(seen, Start | Keys | Stop | Exit | LastCrash) and seen.program in names:
+            if isinstance(seen, (Keys, Start, Stop, Exit, LastCrash)) and seen.program in names:
                 self._apply(seen)
 
     @property

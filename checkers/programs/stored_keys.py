@@ -29,7 +29,8 @@ class StoredKeys:
 
     def single_keys(self, printed: Mapping[str, int], consumers: Sequence[Consumer]) -> Counter[str]:
         """Return how often each key was printed, alone or in a batch. Keys that only the consumers know count, too."""
-        return single_keys(printed, {*self.keys, *handled_counts(consumers, self.keys)})
+        has_batches = "," in "".join(printed)
+        return single_keys(printed, {*self.keys, *handled_counts(consumers, self.keys)} if has_batches else ())
 
     def missing(self, acknowledged: Iterable[str]) -> list[str]:
         """Return the acknowledged keys that no message has; of a batch only its missing keys."""

@@ -125,7 +125,8 @@ def test_only_the_acknowledged_message_is_no_longer_pending(
         (pending,) = await abilities.pending(TOPIC)
         assert (pending.redelivery_s, pending.ranges is not None) == (redelivery_s, has_ranges)
         if has_ranges:
-            stored = await abilities.read_topic(TOPIC)
+            stored = await abilities.read_topic(TOPIC, ())
+            assert await abilities.read_topic(TOPIC, stored[2:3]) == stored[2:], "a read begins at a known message"
             places = {one.body: (one.group, one.position, one.details.get("queue_id")) for one in stored}
             assert [body for body in BODIES if may_include(pending, *places[body])] == BODIES[1:]
 

@@ -51,13 +51,13 @@ _INTERNAL_MEMBERS: Final = {
     """,
     "Program": """
         is_consumer is_producer times acknowledged_ns handled_ns handled_times last_key_seen_ns
-        has_handled_since_start has_unawaited_keys unnoticed forget note_kill note_healing observations
+        has_handled_rows has_handled_since_start has_unawaited_keys unnoticed forget note_kill note_healing observations
         acknowledged_lines may_return order_writes set_paused refresh_handled handled_texts last_request_text
         failure_at_start
     """,
     "Messages": """
         is_never_complete missing_and_checked last_seen last_reading counting_reading has_any last_stored
-        were_passed are_shared read_once other_topics keys_in_other_topics
+        were_passed are_shared read_into other_topics keys_in_other_topics
     """,
     "Lost": "looked_at",
     "Fault": "times",

@@ -6,7 +6,7 @@ It also notes which topics cannot be read completely, and whose leader a fault s
 from collections.abc import Collection, Sequence
 
 from lab.apps.background.stored_topics import described_topics, is_known, read_topic
-from lab.apps.control.topic_requests import TopicRead
+from lab.apps.control.topic_requests import ReadMessage, TopicRead
 from lab.stages.tested_cluster.testcluster import TestCluster
 
 
@@ -57,9 +57,12 @@ class KnownTopics:
             self._seen.update(topics)
             self._incomplete |= {name: reason for name, reason in topics.items() if reason}
 
-    async def read(self, topic: str, open_faults: Sequence[str], *, whole: bool) -> TopicRead:
+    async def read(
+        self, topic: str, open_faults: Sequence[str], *, whole: bool, known: Sequence[ReadMessage] = ()
+    ) -> TopicRead:
         """Return the result of `read_topic`, with what is known from earlier times."""
-        answer = await read_topic(self._cluster, {*self.created, *self._seen}, topic, open_faults, whole=whole)
+        created = {*self.created, *self._seen}
+        answer = await read_topic(self._cluster, created, topic, open_faults, whole=whole, known=known)
         abilities = self._cluster.system.abilities
         answer.removes_unseen = abilities.consuming_removes and abilities.describe_topics is None
         await self.look()  # after the read, since a consumer may have begun during it

@@ -69,7 +69,7 @@ from lab.apps.program_faults.fault_play import PlayFaults, PlayState, ReportToPl
 from lab.apps.program_faults.played_faults import PlayedFaults
 from lab.apps.programs.hosted_programs import HostedPrograms
 from lab.apps.programs.message_keys import place_of
-from lab.apps.programs.messages import messages_in
+from lab.apps.programs.topic_copy import messages_of
 from lab.errors import PlanError
 from lab.load.workers.pool import WorkerPool
 from lab.stages.faults.fault_scheduler import FaultScheduler
@@ -253,7 +253,7 @@ class RequestHandlers:
         """Return the messages of a topic, on request without those that the lab's own load has sent."""
         # The faults that are not healed yet. A mere pause of the load cannot disturb a read.
         open_faults = [spec for spec in self._scheduler.open_specs if not effects_of(spec).has(Effect.STOPS_LOAD)]
-        read = await self._topics.read(request.topic, open_faults, whole=request.whole)
+        read = await self._topics.read(request.topic, open_faults, whole=request.whole, known=request.known)
         if request.without_load:
             read.messages = [message for message in read.messages if not self.run.has_sent(message.body)]
         return read
@@ -403,7 +403,7 @@ def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: Topic
     topic, and ``read`` has the messages to which their filters are applied. Without those, no group is known."""
     if read.why:
         return ()
-    messages = messages_in(topic, read)
+    messages = messages_of(topic, read.messages)
     by_member: dict[tuple[str, str], list[Habit]] = {}
     broadcasting = {
         (program, behaviour.text) for program, behaviour in joins if behaviour.is_broadcast

@@ -37,15 +37,22 @@ GroupViews = Mapping[str, Sequence[View]]
 
 
 async def read_topic(
-    cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str] = (), *, whole: bool = True
+    cluster: TestCluster,
+    created: Collection[str],
+    topic: str,
+    open_faults: Sequence[str] = (),
+    *,
+    whole: bool = True,
+    known: Sequence[ReadMessage] = (),
 ) -> TopicRead:
     """Read a topic once. ``created`` are the topics that are known to have existed. With ``whole``, the leaders are
-    also asked for messages that they do not show yet."""
+    also asked for messages that they do not show yet. ``known`` is that of `ReadTopic`."""
+    starts = [StoredMessage(one.group, one.position, one.body, one.keys, one.details or {}) for one in known]
     abilities = cluster.system.abilities
     if abilities.routes is None or abilities.not_yet_visible is None:
-        return await _read_with_all_replicas(cluster, created, topic, open_faults)
+        return await _read_with_all_replicas(cluster, created, topic, open_faults, starts)
     try:
-        return await _read_from_leaders(cluster, topic, whole=whole)
+        return await _read_from_leaders(cluster, topic, starts, whole=whole)
     except TopicUnknownError as failure:
         return TopicRead(why=[str(failure)], missing=True, appears_s=NO_TOPIC_S)
     except TopicUnreadError as failure:
@@ -99,7 +106,9 @@ async def send_message(cluster: TestCluster, request: SendMessage) -> SendOutcom
     return SendOutcome("ok", stored.group, stored.position)
 
 
-async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -> TopicRead:
+async def _read_from_leaders(
+    cluster: TestCluster, topic: str, known: Sequence[StoredMessage], *, whole: bool
+) -> TopicRead:
     """Read a system whose name servers name the leaders, and whose leaders tell which messages are pending: those that
     are not indexed yet, delayed, or part of an open transaction. Raises TopicUnreadError."""
     abilities = cluster.system.abilities
@@ -109,7 +118,7 @@ async def _read_from_leaders(cluster: TestCluster, topic: str, *, whole: bool) -
     if reasons:
         raise TopicUnreadError("; ".join(reasons))
     doubts = [doubt for leader in leaders if whole for doubt in await abilities.not_yet_visible(leader)]
-    stored = await abilities.read_topic(topic)
+    stored = await abilities.read_topic(topic, known)
     if [view.node for view in (await routed_leaders(cluster))[0]] != [view.node for view in leaders]:
         raise TopicUnreadError(f"the {cluster.system.declaration.words.leader} changes")
     return TopicRead(doubts=doubts, messages=_read_messages(stored))
@@ -120,7 +129,11 @@ def _read_messages(stored: Sequence[StoredMessage]) -> list[ReadMessage]:
 
 
 async def _read_with_all_replicas(
-    cluster: TestCluster, created: Collection[str], topic: str, open_faults: Sequence[str]
+    cluster: TestCluster,
+    created: Collection[str],
+    topic: str,
+    open_faults: Sequence[str],
+    known: Sequence[StoredMessage],
 ) -> TopicRead:
     """Read any other system. Its read is complete only if all faults are healed, all nodes run and the replicas
     agree."""
@@ -145,7 +158,7 @@ async def _read_with_all_replicas(
         ):
             raise TopicUnreadError(f"the nodes do not agree on a running {words.leader}")
         answer.is_recovering = False
-        stored = await system.abilities.read_topic(topic)
+        stored = await system.abilities.read_topic(topic, known)
         after = await _views(cluster, topic)
         if _leaders(after) != leaders:
             raise TopicUnreadError(f"the {words.leader} changes")
@@ -199,7 +212,7 @@ async def store_doubts(
     if not faults or not system.declaration.stores_need_evidence or system.abilities.read_topic is None:
         return []
     try:
-        stored = await system.abilities.read_topic(cluster.roles.topic)
+        stored = await system.abilities.read_topic(cluster.roles.topic, ())
     except TopicUnreadError as failure:
         stored = list(failure.found) if isinstance(failure, TopicIncompleteError) else []
         if not stored:

@@ -13,7 +13,8 @@ from lab.apps.background.blocking_clients import RECEIVE_S, Acknowledge, closed_
 from lab.apps.control.control_socket import LINE_MAX
 from lab.apps.control.request import Ask
 from lab.apps.control.topic_requests import ReadTopic, SendMessage
-from lab.apps.programs.messages import POLL_S, messages_in
+from lab.apps.programs.messages import POLL_S
+from lab.apps.programs.topic_copy import messages_of
 from lab.errors import PlanError
 from nodes.client.messages import Message
 from nodes.client.results import Attempt, Outcome, SendFailed, SendResult, SendStatus
@@ -90,7 +91,7 @@ class SystemConsumer:
         deadline = time.monotonic() + timeout_s
         while not self._arrived:
             answer = self._ask(ReadTopic(self.topic))
-            self._take_new(messages_in(self.topic, answer))
+            self._take_new(messages_of(self.topic, answer.messages))
             if not self._arrived:
                 if time.monotonic() >= deadline:
                     reasons = "".join(f": {reason}" for reason in answer.why)

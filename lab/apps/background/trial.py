@@ -50,6 +50,7 @@ from lab.plan.workload_needs import refuse_without_messages
 from lab.show import Live, Plain, Show
 from lab.stages.checking.checked_plan import CheckedPlan, check_tables
 from lab.stages.foreign_programs import render_foreign_programs
+from lab.stages.results.cpu_tuning import collecting_seldom
 from lab.stages.results.trusted_code import code_of_plan
 from lab.systems.interface.programs import ProgramGuide
 from lab.systems.registry import driver_of
@@ -127,6 +128,7 @@ def refuse_mistakes(application: Application) -> None:
         relay_for(application.addresses.reached)
 
 
+@collecting_seldom()  # it keeps several objects for each key
 def try_program(
     checked: CheckedPlan,
     application: Application,

@@ -68,6 +68,7 @@ class ReadTopic(Request[TopicRead], tag="read"):
     topic: str
     whole: bool = False  # also look for reasons why the read may be incomplete, which can be slow
     without_load: bool = False  # leave out the messages of the lab's own clients
+    known: tuple[ReadMessage, ...] = ()  # one for each of some queues; the answer may leave out those before it
 
 
 class TopicNames(Struct):

@@ -122,7 +122,7 @@ class ConsumerBacklog:
 
     def newest_key(self) -> list[str]:
         """Return the key that the consumer has handled last, if there is one."""
-        return self.program.handled[-1:] if self.program.is_consumer else []
+        return list(self.program.handled_times)[-1:] if self.program.is_consumer else []
 
     def is_uncommitted(self, keys: list[str]) -> bool:
         """Return whether the group's positions prove that it would get one of these keys again."""

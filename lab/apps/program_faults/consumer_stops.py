@@ -173,7 +173,7 @@ def _watched_work(backlog: ConsumerBacklog, began_ns: int) -> list[Work]:
     sends = sum(len(one.times_ns) for one in watched if one.destination.sink is Sink.CLUSTER)
     own_sends = len(handlings) * backlog.is_producer  # or fewer, if it sends batches or by a script
     may_send = 2 * sends > 3 * own_sends or (sends > 0 and backlog.has_other_topics())
-    if consumer.is_consumer and consumer.handled.database:
+    if consumer.is_consumer and consumer.has_handled_rows:
         return [work_of_rows(may_send=may_send)]
     return possible_work(watched, handlings, consumer.handled_texts(WATCHED_KEYS), may_send=may_send)
 

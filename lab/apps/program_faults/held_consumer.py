@@ -35,7 +35,7 @@ class HeldConsumer:
         self._backlog = backlog
         self._program = backlog.program
         self.work = work
-        self._needs_lines = self._program.is_consumer and not (work.is_line or self._program.handled.database)
+        self._needs_lines = self._program.is_consumer and not (work.is_line or self._program.has_handled_rows)
         """Whether a message may be done although its key is not known yet. A stop at that moment would be unfair."""
         self._is_settled = False
         """Whether all messages are handled that may have had a write."""
@@ -112,7 +112,7 @@ class HeldConsumer:
             self._refuse_bypass()
             self.has_met_message = self.has_met_message or self._backlog.waiting() > 0
             now_s = time.monotonic()
-            if lines != (lines := self._key_lines()) and not self._program.handled.database:
+            if lines != (lines := self._key_lines()) and not self._program.has_handled_rows:
                 last_line_s = now_s
             if last_line_s > began_s + HOLD_S:
                 raise BypassError
@@ -156,7 +156,7 @@ class HeldConsumer:
 
     def _key_lines(self) -> int:
         """Return how many lines or rows with keys the consumer has by now."""
-        if self._program.is_consumer and self._program.handled.database:
+        if self._program.is_consumer and self._program.has_handled_rows:
             self._program.refresh_handled()
             return len(self._program.handled_ns)
         self._order(Report())

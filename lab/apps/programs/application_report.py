@@ -44,6 +44,7 @@ from lab.apps.programs.application_history import (
 from lab.apps.programs.database import Database
 from lab.apps.programs.missed_addresses import missed_address_texts
 from lab.apps.programs.program import Program
+from lab.apps.programs.topic_copy import TopicCopy
 from lab.errors import LabError
 from lab.recording.event import Event, encode_line
 from lab.recording.rundir import RunDir
@@ -79,6 +80,8 @@ class ApplicationRecording:
         self.notes: list[Observation] = []
         self.sent_ns: dict[str, int] = {}  # when the messages of the test's own producers were acknowledged
         self.sent_by_topic: dict[str, set[str]] = {}  # the same texts
+        self._copies: dict[str, TopicCopy] = {}
+        self._faults_before_copies: list[tuple[str, int | None]] = []
         claims = start.meta["claims"]
         self.recovery_s: float = claims.get("recovery_s", 0.0)
         self.redelivery_s: float = (claims.get("consumer_timer") or {}).get("seconds", 0.0)
@@ -189,10 +192,17 @@ class ApplicationRecording:
     def key_times_ns(self) -> dict[str, int]:
         """Return, for each key, when a program or the test's producer acknowledged it first."""
         times = dict(self.sent_ns)
-        for program in self.programs:
-            for key, t_ns in dict(program.times).items():
-                times[key] = min(t_ns, times.get(key, t_ns))
+        for own in (dict(program.times) for program in self.programs):
+            times |= own | {key: min(times[key], own[key]) for key in times.keys() & own.keys()}
         return times
+
+    def copy_of(self, topic: str) -> TopicCopy:
+        """Return what has been read of a topic since a fault of the cluster last began or ended. Such a fault may take
+        any message away."""
+        faults = [(fault.id, fault.healed_ns) for fault in self.faults if not fault.programs]
+        if faults != self._faults_before_copies:
+            self._faults_before_copies, self._copies = faults, {}
+        return self._copies.setdefault(topic, TopicCopy(topic))
 
     def taken_keys(self) -> Counter[str]:
         """Return the keys that consumers have taken from a queue: the handled ones, and the dead letters."""

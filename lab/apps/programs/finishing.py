@@ -17,8 +17,9 @@ from lab.apps.programs.dead_letters import note_dead_letters
 from lab.apps.programs.handling import await_handling, await_shared_keys, await_unknown_groups, ended_wait, waiting_text
 from lab.apps.programs.program import GRACE_S, Program
 from lab.apps.programs.program_cluster import ProgramCluster
-from lab.apps.programs.program_output import Acknowledged
+from lab.apps.programs.program_output import Acknowledged, compiled
 from lab.apps.programs.progress import TOLD_AFTER_S, Progress
+from lab.apps.programs.topic_copy import TopicCopy
 from lab.errors import UnprovenError
 from lab.show import Show
 
@@ -140,8 +141,9 @@ class _Ending:
 
     def _lines_until_last_stored(self) -> int:
         lines = list(self._lines.lines)
-        stored = self._messages.read_once(self._running.key, HURRIED_S, has_consumers=bool(self._consumers))
-        missing = set(() if stored is None else stored.missing(self._lines.counts))
+        copy = TopicCopy(self._flow.topic)
+        is_read = self._messages.read_into(copy, HURRIED_S, has_consumers=bool(self._consumers))
+        missing = set(copy.by_key(compiled("key", self._running.key)).missing(self._lines.counts) if is_read else ())
         while lines and not missing.isdisjoint(possible_keys(lines[-1])):
             lines.pop()
         return len(lines)

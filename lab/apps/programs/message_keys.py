@@ -63,10 +63,16 @@ class MessagesByKey(StoredKeys):
 
     def __init__(self, topic: str, messages: Sequence[Message], pattern: re.Pattern[str] | None) -> None:
         self.topic = topic
-        self.messages = messages
+        self.messages: list[Message] = []
         self._pattern = pattern
         self._by_key: dict[str, list[Message]] = {}
         self._places: dict[str, dict[int, int]] = {}  # how many messages have a key in each position
+        super().__init__(_DescribedKeys(self._by_key, self._places))
+        self.add(messages)
+
+    def add(self, messages: Sequence[Message]) -> None:
+        """Take further messages of the topic."""
+        self.messages += messages
         for message in messages:
             placed_keys = [(place, key) for place, key in self._keys(message) if key]
             for key in {key for _, key in placed_keys}:
@@ -74,7 +80,6 @@ class MessagesByKey(StoredKeys):
             for place, key in set(placed_keys):
                 counts = self._places.setdefault(key, {})  # a Counter for each key would take several times as long
                 counts[place] = counts.get(place, 0) + 1
-        super().__init__(_DescribedKeys(self._by_key, self._places))
 
     def mentioned(self, keys: Iterable[str]) -> list[str]:
         """Return the keys that are a word in the body of any message."""

@@ -16,6 +16,7 @@ from lab.apps.control.topic_requests import ListOtherTopics, ReadTopic, TopicRea
 from lab.apps.programs.application_history import Reading
 from lab.apps.programs.message_keys import MessagesByKey, count_keys
 from lab.apps.programs.program_output import Acknowledged, compiled
+from lab.apps.programs.topic_copy import TopicCopy, messages_of
 from lab.errors import UnprovenError
 from nodes.client.messages import Message
 
@@ -53,17 +54,6 @@ for _name in ("__eq__", "__ne__", "__len__", "__iter__", "__contains__", "__geti
     setattr(Lost, _name, _looked_at(_name))
 
 Explain = Callable[[str, Sequence[str], Sequence[str]], Lost]
-
-
-def messages_in(topic: str, answer: TopicRead) -> list[Message]:
-    """Return the messages that a read of a topic has found. Each has at least a body, keys, a position
-    (``queue_offset``) and a partition (``broker_name``)."""
-    messages = []
-    for number, read in enumerate(answer.messages):
-        unique_id = f"{topic}/{read.group}/{number}"  # tells messages with one key apart
-        fields = {"foreign_keys": read.keys, "offset_message_id": unique_id, **(read.details or {})}
-        messages.append(Message(topic, read.body, queue_offset=read.position, broker_name=read.group, **fields))
-    return messages
 
 
 class Messages:
@@ -114,7 +104,7 @@ class Messages:
             if answer.final:
                 raise UnprovenError(f"not all messages of {self.topic} can be read: {answer.final}")
             if not (reasons := answer.why or (answer.doubts if whole else [])):
-                return messages_in(self.topic, answer)
+                return messages_of(self.topic, answer.messages)
             if self._has_vanished(answer, began, reasons):
                 return []
             time.sleep(POLL_S)
@@ -224,16 +214,17 @@ class Messages:
             return TopicReading(t_ns=time.monotonic_ns(), topic=self.topic, doubt=str(error), counts_copies=True)
         return TopicReading(t_ns=time.monotonic_ns(), topic=self.topic, keys=stored.only(printed), counts_copies=True)
 
-    def read_once(self, key: str | None, timeout_s: float, *, has_consumers: bool) -> MessagesByKey | None:
-        """Return what a read finds with this pattern for the keys. It need not be complete, and is None if none
-        succeeds in time, or if consumers remove messages."""
+    def read_into(self, copy: TopicCopy, timeout_s: float, *, has_consumers: bool) -> bool:
+        """Bring a copy of the topic up to date, by a read that need not be complete. Return False if none succeeds in
+        time, or if consumers remove messages."""
         deadline = time.monotonic() + timeout_s
-        while (answer := self._ask(ReadTopic(self.topic))).why and not answer.final and time.monotonic() < deadline:
+        request = ReadTopic(self.topic, known=copy.last)
+        while (answer := self._ask(request)).why and not answer.final and time.monotonic() < deadline:
             time.sleep(POLL_S)
         is_consumed = has_consumers and (answer.removes_unseen or self._behaviours(self.topic).get("removes"))
         if answer.why or answer.final or is_consumed:
-            return None
-        return MessagesByKey(self.topic, messages_in(self.topic, answer), compiled("key", key))
+            return False
+        return copy.extend(answer.messages) or self.read_into(copy, timeout_s, has_consumers=has_consumers)
 
     def has_any(self, keys: Iterable[str]) -> bool:
         """Return whether one read, which need not be complete, finds any of these keys."""
@@ -297,7 +288,7 @@ class Messages:
             if time.monotonic() >= deadline:
                 break
             time.sleep(POLL_S)
-        return MessagesByKey(topic, messages_in(topic, answer), self._key), answer
+        return MessagesByKey(topic, messages_of(topic, answer.messages), self._key), answer
 
     def _has_vanished(self, answer: TopicRead, began: float, reasons: Sequence[str]) -> bool:
         """Return False while waiting may help. After that, return True if all nodes deny a topic that the lab has

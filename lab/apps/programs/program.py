@@ -144,6 +144,11 @@ class Program:
         return self._keys(self._handled)
 
     @property
+    def has_handled_rows(self) -> bool:
+        """Whether the keys of `handled` are rows of a database."""
+        return bool(self._handled.database)
+
+    @property
     def has_handled_since_start(self) -> bool:
         """Whether its newest process has printed a key of `handled`."""
         with self._changed:

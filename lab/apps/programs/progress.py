@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import Final
 
 from msgspec.structs import replace
@@ -18,6 +19,8 @@ from lab.apps.programs.handling import await_handling, waiting_text
 from lab.apps.programs.messages import READ_S
 from lab.apps.programs.program import Program
 from lab.apps.programs.program_cluster import ProgramCluster
+from lab.apps.programs.program_output import compiled
+from lab.apps.programs.topic_copy import TopicCopy
 from lab.show import Show, Silent
 
 POLL_S: Final = 0.5
@@ -91,15 +94,16 @@ class Progress:
 
     def acknowledged_ns(self) -> dict[str, int]:
         """Return when each key, or each batch of them, was first acknowledged."""
-        times_ns = self.cluster.recording.key_times_ns()
-        return {
-            text: times_ns[text] for producer in self.producers for text in dict(producer.times) if text in times_ns
-        }
+        texts = self._acknowledged_texts()
+        return dict(zip(texts, map(self.cluster.recording.key_times_ns().__getitem__, texts), strict=True))
+
+    def _acknowledged_texts(self) -> dict[str, int]:
+        return dict.fromkeys(chain(*(list(producer.times) for producer in self.producers)), 1)
 
     def standings(self) -> list[Standing]:
         """Ask the brokers, and return the present standing of each share of the keys."""
         recording = self.cluster.recording
-        texts = dict.fromkeys(self.acknowledged_ns(), 1)
+        texts = self._acknowledged_texts()
         answer = recording.ask_pending(self.topic)
         groups = answer.groups if answer else ()
         has_positions = bool(groups) and all(group.ranges is not None for group in groups)
@@ -232,18 +236,23 @@ class Progress:
     def reading(self) -> TopicReading:
         """Return how often, and where, the topic has the acknowledged keys now."""
         texts = self.acknowledged_ns()
-        stored = self._stored(texts)
+        stored = self._stored(texts, copy=TopicCopy(self.topic))  # the verdict rests on it, so all is read anew
         reading = TopicReading(t_ns=time.monotonic_ns(), topic=self.topic, counts_copies=True)
         if stored is None:
             return replace(reading, removes=True, doubt="not all messages could be read before the producer's crash")
         return replace(reading, keys=stored.only(possible_keys(texts)))
 
-    def _stored(self, texts: Collection[str], timeout_s: float = READ_S) -> StoredKeys | None:
-        """Read the topic; None if that fails, if consumers remove its messages, or if it shows none of these keys."""
+    def _stored(
+        self, texts: Collection[str], timeout_s: float = READ_S, copy: TopicCopy | None = None
+    ) -> StoredKeys | None:
+        """Read what the recording's copy of the topic lacks, or another ``copy``. Return None if that fails, if
+        consumers remove the messages, or if they show none of these keys."""
+        copy = copy or self.cluster.recording.copy_of(self.topic)
+        messages = self.cluster.messages(self.topic, key=self.key)
+        if not messages.read_into(copy, timeout_s, has_consumers=bool(self.consumers)):
+            return None
         for pattern in dict.fromkeys([self.key, self.key or WORD]):
-            stored = self.cluster.messages(self.topic, key=self.key).read_once(
-                pattern, timeout_s, has_consumers=bool(self.consumers)
-            )
-            if stored is None or any(key in stored.keys for text in texts for key in (text, *split_batch(text))):
+            stored = copy.by_key(compiled("key", pattern))
+            if any(key in stored.keys for text in texts for key in (text, *split_batch(text))):
                 return stored
         return None

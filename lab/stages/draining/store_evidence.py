@@ -484,7 +484,7 @@ async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bo
     assert read_topic is not None
     messages: Sequence[StoredMessage]
     try:
-        messages = await read_topic(cluster.roles.topic)
+        messages = await read_topic(cluster.roles.topic, ())
     except TopicIncompleteError as failure:
         if not failure.found:
             raise

@@ -12,11 +12,20 @@ _OWN_PACKAGES: Final = ("checkers", "lab", "nemesis", "nodes")
 
 
 @contextmanager
+def collecting_seldom() -> Iterator[None]:
+    """Collect garbage less often in a block that makes many objects and little garbage, such as the judging."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(100_000)
+    try:
+        yield
+    finally:
+        gc.set_threshold(*thresholds)
+
+
+@contextmanager
 def tuned_for_computing() -> Iterator[None]:
     """Collect garbage less often inside the block, and let NumPy start no threads if it is first imported there."""
-    with ExitStack() as undo:
-        undo.callback(gc.set_threshold, *gc.get_threshold())
-        gc.set_threshold(100_000)  # imports and judging make many objects and little garbage
+    with collecting_seldom(), ExitStack() as undo:
         if _BLAS_THREADS not in os.environ:
             os.environ[_BLAS_THREADS] = "1"  # no check uses these threads, and they take time to start
             undo.callback(os.environ.pop, _BLAS_THREADS, None)

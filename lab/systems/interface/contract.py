@@ -435,8 +435,9 @@ class Abilities:
     consuming_removes: bool = False
     """Whether a consumer group takes the messages that it acknowledges out of their queue."""
     election_logs: ElectionLogs | None = None
-    read_topic: Callable[[str], Awaitable[list[StoredMessage]]] | None = None
-    """Returns all messages of a topic, read from a client host. Raises TopicUnreadError."""
+    read_topic: Callable[[str, Sequence[StoredMessage]], Awaitable[list[StoredMessage]]] | None = None
+    """Returns all messages of a topic, read from a client host. The second argument has a message of an earlier read
+    for each of some queues, and such a queue may be read from that message on. Raises TopicUnreadError."""
     list_topics: Callable[[], Awaitable[list[str]]] | None = None
     """Returns the topics of applications. Raises TopicUnreadError."""
     describe_topics: Callable[[str], Awaitable[Mapping[str, str]]] | None = None

@@ -157,7 +157,7 @@ class Client:
                     return
                 yield message.offset(), message.value() or b""
 
-    def stored(self, topic: str) -> Iterator[Stored]:
+    def stored(self, topic: str, known: Mapping[int, Stored] | None = None) -> Iterator[Stored]:
         """Read each partition up to the end of its leader's log. The high watermark is not enough: it may lie below
         messages that were acknowledged."""
         self.options["isolation.level"] = "read_committed"  # an aborted transaction has stored nothing
@@ -165,6 +165,8 @@ class Client:
         for partition, end in enumerate(log_ends(self.nodes, topic)):
             position, _ = self.ends(topic, partition)
             deleted = max(deleted, position)
+            if known and partition in known and known[partition].position < end:
+                position = max(position, known[partition].position)
             with contextlib.closing(self.fetch(topic, partition, position, STANDSTILL_S)) as messages:
                 while position < end and (message := next(messages, None)) is not None:
                     position = _next_offset(message)

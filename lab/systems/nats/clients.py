@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import hashlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -67,6 +67,7 @@ class Client:
         self.message_ids = message_ids
         self.jetstream = connection.jetstream(timeout=5)
         self._connector = connector
+        self._told_ends: dict[str, int] = {}  # by topic: what `ends` has found last, so that a read need not ask
 
     async def _leave_lame_duck(self) -> None:
         if self._connector and (other := await self._connector.replacement(self.connection)):
@@ -104,6 +105,7 @@ class Client:
     async def ends(self, topic: str) -> tuple[int, int]:
         await self._leave_lame_duck()
         state = (await self.jetstream.stream_info(topic)).state
+        self._told_ends[topic] = state.last_seq + 1
         return max(1, state.first_seq), state.last_seq + 1
 
     async def extent(self, topic: str) -> Extent:
@@ -111,7 +113,8 @@ class Client:
         return Extent(first=state.first_seq, end=state.last_seq + 1, count=state.messages)
 
     async def read(self, topic: str, position: int, limit: int) -> list[tuple[int, bytes]]:
-        _, end = await self.ends(topic)
+        if position >= (end := self._told_ends.get(topic, 0)):
+            _, end = await self.ends(topic)
         for first in range(position, end, limit):
             if messages := await self.messages(topic, range(first, min(first + limit, end))):
                 return [(message.seq, message.data or b"") for message in messages]
@@ -141,16 +144,17 @@ class Client:
         except msgspec.DecodeError, KeyError:
             return []
 
-    async def stored(self, topic: str) -> list[Stored]:
+    async def stored(self, topic: str, known: Mapping[int, Stored] | None = None) -> list[Stored]:
         """Return the messages of all subjects of a stream. The keys are the subject and the values of the headers."""
         begin, end = await self.ends(topic)
+        start = known[0].position if known else 1
         stored = []
-        for first in range(begin, end, BATCH):
+        for first in range(max(begin, start), end, BATCH):
             for message in await self.messages(topic, range(first, min(first + BATCH, end))):
                 headers = message.headers or {}
                 keys = [message.subject, *headers.values()]
                 stored.append(Stored(message.data or b"", keys, 0, message.seq, headers.get("Nats-Msg-Id", "")))
-        if len(stored) < end - 1:
+        if begin > 1 or len(stored) < end - start:
             reason = "a consumer, a limit, a client or a repair has removed messages from the stream"
             raise NeverComplete(reason, found=stored)
         return stored

@@ -51,8 +51,10 @@ class Topics:
         self._first_topics: frozenset[str] = frozenset()
         self._first_groups: frozenset[str] = frozenset()
 
-    async def read(self, topic: str) -> list[StoredMessage]:
-        """Return all messages that the masters have, queue by queue. Raises TopicUnreadError."""
+    async def read(self, topic: str, known: Sequence[StoredMessage]) -> list[StoredMessage]:
+        """Return the messages that the masters have, queue by queue, from the ``known`` ones on. Raises
+        TopicUnreadError."""
+        starts = {MessageQueue(topic, one.group, one.details["queue_id"]): one.position for one in known}
         async with self._client(TopicUnreadError) as client:
             consumer = PullConsumer(client, GROUP)
             try:
@@ -61,7 +63,7 @@ class Topics:
                 if error.code == ResponseCode.TOPIC_NOT_EXIST:
                     raise TopicUnknownError(f"there is no topic {topic}") from None
                 raise
-            return [_stored(message) for queue in queues for message in await read_queue(consumer, queue)]
+            return [_stored(one) for queue in queues for one in await read_queue(consumer, queue, starts.get(queue, 0))]
 
     async def extents(self) -> dict[Queue, Extent]:
         """Return the offsets between which the masters have each queue of the load. Raises TopicUnreadError."""
@@ -131,10 +133,11 @@ class Topics:
             await client.close()
 
 
-async def read_queue(consumer: PullConsumer, queue: MessageQueue) -> list[Message]:
-    """Return all messages that the master has in one queue. Raises CommandFailed or TimeoutError if they cannot be read
-    completely."""
-    begin, end = await consumer.bounds(queue, broker="master")
+async def read_queue(consumer: PullConsumer, queue: MessageQueue, start: int = 0) -> list[Message]:
+    """Return all messages that the master has in one queue from an offset on. Raises CommandFailed or TimeoutError if
+    they cannot be read completely."""
+    first, end = await consumer.bounds(queue, broker="master")
+    begin = max(first, start)
     answers = await consumer.read_all(queue, begin, end, broker="master", max_num=PULL)
     if begin < end and (not answers or answers[-1].next_offset < end):
         raise TimeoutError(f"{queue} could not be read up to its end {end}")

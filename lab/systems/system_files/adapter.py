@@ -380,18 +380,20 @@ class SystemOfFile:
         except CallFailedError as failure:
             raise InjectorError(str(failure)) from None
 
-    async def _read_topic(self, topic: str) -> list[StoredMessage]:
+    async def _read_topic(self, topic: str, known: Sequence[StoredMessage]) -> list[StoredMessage]:
         """Read with the client's stored(), or else each partition between its ends. Any broker may be down, so each is
         tried first once."""
+        last = (Stored(one.body, one.keys, self._partition_number(one.group), one.position) for one in known)
+        starts = {one.partition: one for one in last}
         reasons = []
         for first in range(len(self.brokers())):
             connection = self.connection(first)
             try:
-                if (messages := await connection.stored(topic)) is None:
+                if (messages := await connection.stored(topic, starts)) is None:
                     messages = [
                         Stored(body, (), partition, position)
                         for partition in range(await self._partition_count(topic))
-                        for position, body in await connection.read_all(topic, partition)
+                        for position, body in await connection.read_all(topic, partition, starts.get(partition))
                     ]
             except NeverComplete as error:
                 raise TopicIncompleteError(str(error), self._with_groups(error.found)) from None
@@ -562,6 +564,11 @@ class SystemOfFile:
     def _group_name(self, partition: int) -> str:
         groups = self._topology.aimed_groups
         return groups[partition].name if partition < len(groups) else partition_name(partition)
+
+    def _partition_number(self, group: str) -> int:
+        """Return the number whose `_group_name` this is."""
+        names = [one.name for one in self._topology.aimed_groups]
+        return names.index(group) if group in names else int(group.rpartition("-")[2])
 
     def _name_of(self, name_or_address: str) -> str:
         """Return the name of a broker that status() named. Raises CallFailedError if there is no such broker."""

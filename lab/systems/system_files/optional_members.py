@@ -251,7 +251,9 @@ class OptionalClientMethods(Protocol):
 
     def stored(self, topic: str) -> Iterable[Stored]:
         """Return a `Stored` for each message in all partitions of a topic that any application has written. Raise an
-        exception unless it is certain that these are all, and `NeverComplete` if waiting will not help."""
+        exception unless it is certain that these are all, and `NeverComplete` if waiting will not help. If the
+        method has a further, optional argument ``known``, repeated reads pass the last `Stored` that they have found
+        in each partition, by the partition's number. It may then begin at those, which speeds up `lab try`."""
         ...
 
     def publish(self, topic: str, body: bytes, keys: Sequence[str], timeout_s: float) -> tuple[int, int | None]:

@@ -1,6 +1,6 @@
 """The lab's producers and readers of streams and lists, and its consumers of a stream."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import redis
@@ -15,7 +15,7 @@ from lab.systems.system_files.api import (
 )
 from lab.systems.system_files.error_kinds import raise_for_batch
 from lab.systems.valkey.before_redis_7 import add_next, added_id, is_before_redis_7, may_be_trimmed
-from lab.systems.valkey.connections import PORT, connect, evicted_keys, keys_of_type, stream_info
+from lab.systems.valkey.connections import PAGE, PORT, connect, evicted_keys, keys_of_type, stream_info
 from lab.systems.valkey.lists import jobs_of, schedules_of, why_incomplete
 from lab.systems.valkey.options import connect_arguments, number
 
@@ -53,7 +53,7 @@ class MasterLink:
             raise TimeoutError(f"WAIT {self.replicas} was answered with {confirmed}")
         return list(answers)
 
-    def stored(self, topic: str) -> Iterator[Stored]:
+    def stored(self, topic: str, known: Mapping[int, Stored] | None = None) -> Iterator[Stored]:
         """Yield the messages of a stream or a list, whichever a program has made of the topic."""
         kind = self.server.type(topic)
         if kind == b"list":  # `System.topics` tells whether workers have taken jobs
@@ -65,7 +65,7 @@ class MasterLink:
             return
         if kind != b"stream":
             self._check_absence(topic, kind.decode())
-        yield from self._entries(topic)
+        yield from self._entries(topic, known[0] if known and known[0].keys else None)
 
     def close(self) -> None:
         self.server.close()
@@ -83,15 +83,18 @@ class MasterLink:
                 f"db0 has no stream or list {topic}, and there are other keys in {', '.join(databases)}{known}"
             )
 
-    def _entries(self, topic: str) -> Iterator[Stored]:
-        """Yield the entries of a stream with any ids and fields. The keys are the id and the values."""
-        start = b"-"
-        count = 0
-        while entries := self.server.xrange(topic, min=start, count=1000):
+    def _entries(self, topic: str, first: Stored | None) -> Iterator[Stored]:
+        """Yield the entries of a stream with any ids and fields, from the ``first`` on. The keys are the id and the
+        values."""
+        start = first.keys[0].encode() if first else b"-"
+        count = first.position - 1 if first else 0
+        while entries := self.server.xrange(topic, min=start, count=PAGE):
             for name, fields in entries:
                 count += 1
                 keys = [key.decode(errors="replace") for key in (name, *fields.values())]
                 yield Stored(_body_of(fields), keys, position=count)
+            if len(entries) < PAGE:  # a fast producer could keep this going
+                break
             last_id, _ = entries[-1]
             start = b"(" + last_id  # the parenthesis excludes that entry
         stream = stream_info(self.server, topic)

@@ -14,6 +14,7 @@ from lab.systems.valkey.before_redis_7 import entries_added
 from lab.systems.valkey.node_values import LOOPBACK, PROTECTED, login_of, number_at
 from lab.systems.valkey.settings import may_evict
 
+PAGE = 1000  # entries of a stream in one answer
 PORT = 6379
 SENTINEL_PORT = 26379
 _TIMEOUTS = {"socket_timeout": 2, "socket_connect_timeout": 1}

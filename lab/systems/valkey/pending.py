@@ -1,14 +1,14 @@
 """Asks a master which entries of a stream, or how many jobs of a list, are not acknowledged."""
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from bisect import bisect_right
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lab.systems.system_files.api import Pending
-from lab.systems.valkey.connections import keys_of_type
+from lab.systems.valkey.connections import PAGE, keys_of_type
 from lab.systems.valkey.lists import first_called
 from lab.systems.valkey.programs import MOVES, POPS_OF_LISTS, REMOVALS_FROM_SORTED_SETS
 
-PAGE: Final = 1000
 HELD_MAX: Final = 100_000
 """The most pending entries of a group that are listed. With more, the answer has no ranges."""
 STASHES: Final = {
@@ -51,12 +51,7 @@ def _stream_pending(server: Any, topic: str) -> list[Pending]:
     """
     before = _count_stashed(server)
     groups = server.xinfo_groups(topic)
-    held = [server.xpending_range(topic, group["name"], "-", "+", HELD_MAX) for group in groups]
-    entries = list(_entry_ids(server, topic)) if groups else []
-    found = [
-        group_pending(group, {entry_id(row["message_id"]) for row in rows}, entries)
-        for group, rows in zip(groups, held, strict=True)
-    ]
+    found = [_ask_group_pending(server, topic, group) for group in groups]
     if not (stashed := max(before, _count_stashed(server))):
         return found
     return [Pending(group=one.group, unacknowledged=one.unacknowledged + stashed) for one in found]
@@ -77,30 +72,44 @@ def _count_stashed(server: Any, always: Collection[str] = ()) -> int:
     return sum(counts.execute())
 
 
-def group_pending(group: Mapping[str, Any], held: Collection[EntryId], entries: Iterable[EntryId]) -> Pending:
+def _ask_group_pending(server: Any, topic: str, group: Mapping[str, Any]) -> Pending:
+    """Return what one group may still get. A position is a rank, so the entries are counted from the nearer end.
+
+    The group's count of entries that it has read only chooses that end, since not every replica keeps it up to date.
+    """
+    held = {entry_id(row["message_id"]) for row in server.xpending_range(topic, group["name"], "-", "+", HELD_MAX)}
+    delivered = [*held, entry_id(group["last-delivered-id"])]
+    stream = server.xinfo_stream(topic)
+    length, last = stream["length"], entry_id(stream["last-generated-id"])
+    if (read := group.get("entries-read", length)) is None or 2 * read < length:
+        entries = list(_entry_ids(server, topic, (0, 0), min(last, max(delivered))))
+        return group_pending(group, held, entries, later=max(0, length - len(entries)))
+    entries = list(_entry_ids(server, topic, min(delivered), last))
+    return group_pending(group, held, entries, earlier=max(0, length - len(entries)))
+
+
+def group_pending(
+    group: Mapping[str, Any], held: Collection[EntryId], entries: Sequence[EntryId], earlier: int = 0, later: int = 0
+) -> Pending:
     """Return which entries a consumer group may still get, given its row of XINFO GROUPS, the ids of XPENDING and those
-    of the whole stream.
+    of a part of the stream. The ``earlier`` entries before that part are acknowledged, and the ``later`` undelivered.
 
     An entry's position is its rank in the stream. A held entry that was deleted cannot be delivered again.
     """
     name = group["name"].decode(errors="replace")
-    last_delivered = entry_id(group["last-delivered-id"])
-    held_positions = []
-    undelivered_positions = []
-    for position, entry in enumerate(entries, 1):
-        if entry in held:
-            held_positions.append(position)
-        elif entry > last_delivered:
-            undelivered_positions.append(position)
+    held_positions = [position for position, entry in enumerate(entries, earlier + 1) if entry in held]
+    delivered = earlier + bisect_right(entries, entry_id(group["last-delivered-id"]))
+    end = earlier + len(entries) + later + 1
+    undelivered = end - delivered - 1 - sum(position > delivered for position in held_positions)
     if len(held) >= HELD_MAX:
         count = max(group["pending"], len(held))
-        return Pending(group=name, unacknowledged=count + len(undelivered_positions), held=count)
-    positions = sorted([*held_positions, *undelivered_positions])
+        return Pending(group=name, unacknowledged=count + undelivered, held=count)
+    spans = [*((position, position + 1) for position in held_positions if position <= delivered), (delivered + 1, end)]
     return Pending(
         group=name,
-        unacknowledged=len(positions),
+        unacknowledged=len(held_positions) + undelivered,
         held=len(held_positions),
-        ranges=_consecutive_ranges(positions),
+        ranges=_joined_ranges(spans),
         is_exact=True,
     )
 
@@ -110,23 +119,24 @@ def entry_id(text: bytes) -> EntryId:
     return tuple(map(int, text.split(b"-")))
 
 
-def _entry_ids(server: Any, topic: str) -> Iterator[EntryId]:
-    """Yield the ids of all entries of a stream in their order, reading it page by page."""
-    start = b"-"
-    while entries := server.xrange(topic, min=start, count=PAGE):
+def _entry_ids(server: Any, topic: str, first: EntryId, last: EntryId) -> Iterator[EntryId]:
+    """Yield the ids of a stream's entries between two ids, including these, reading it page by page."""
+    start = b"%d-%d" % first
+    while entries := server.xrange(topic, min=start, max=b"%d-%d" % last, count=PAGE):
         yield from (entry_id(name) for name, _ in entries)
-        if len(entries) < PAGE:  # a producer could keep this going
+        if len(entries) < PAGE:
             return
         start = b"(" + entries[-1][0]
 
 
-def _consecutive_ranges(positions: Iterable[int]) -> list[tuple[int, int, int]]:
-    """Return the runs of consecutive numbers among rising positions, as ranges of partition 0."""
+def _joined_ranges(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int, int]]:
+    """Return rising spans of positions as ranges of partition 0. Adjacent ones are joined, and empty ones left out."""
     ranges: list[tuple[int, int, int]] = []
-    for position in positions:
-        continues_last = bool(ranges) and ranges[-1][2] == position
-        first = ranges.pop()[1] if continues_last else position
-        ranges.append((0, first, position + 1))
+    for first, end in spans:
+        if ranges and ranges[-1][2] == first:
+            ranges[-1] = (0, ranges[-1][1], end)
+        elif first < end:
+            ranges.append((0, first, end))
     return ranges
 
 

@@ -1,7 +1,7 @@
 """The test client for RocketMQ in a user's Docker Compose file, on brokerlab's own client library."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -86,7 +86,7 @@ class Client:
         result = await self._reader.pull(queue_of(topic, self._groups, partition), position, limit, timeout_s=READ_S)
         return [(message.queue_offset, message.body) for message in result.messages]
 
-    async def stored(self, topic: str) -> list[Stored]:
+    async def stored(self, topic: str, known: Mapping[int, Stored] | None = None) -> list[Stored]:
         """Return the messages of all queues that a topic has, however it was created. A name server drops a group from
         the route while its master is down, so each group's master is asked for its queues."""
         admin = NodeAdmin(self._library.call_ok)
@@ -103,10 +103,11 @@ class Client:
             for row in await admin.topic_stats_at(master, topic):
                 if row.min_offset:
                     deletion = f"{row.queue} begins at offset {row.min_offset}: older messages were deleted"
-                results = await self._reader.read_all(row.queue, row.min_offset, row.max_offset, max_num=READ_BATCH)
-                if row.max_offset > row.min_offset and results[-1].next_offset < row.max_offset:
-                    raise RuntimeError(f"{row.queue} could not be read up to its end {row.max_offset}")
                 partition = self._partition(group, row.queue.queue_id)
+                first = max(row.min_offset, known[partition].position if known and partition in known else 0)
+                results = await self._reader.read_all(row.queue, first, row.max_offset, max_num=READ_BATCH)
+                if row.max_offset > first and results[-1].next_offset < row.max_offset:
+                    raise RuntimeError(f"{row.queue} could not be read up to its end {row.max_offset}")
                 messages += [
                     Stored(one.body, (*one.keys, one.message_id, one.offset_message_id), partition, one.queue_offset)
                     for result in results

@@ -1,9 +1,9 @@
 """Wraps one client of a broker's Python adapter (system file), with a time limit and a result check for each call."""
 
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from inspect import isawaitable
+from inspect import isawaitable, signature
 from typing import Any, Final
 
 from checkers.text.escaping import visible_line
@@ -168,14 +168,16 @@ class Connection:
         result = await self._call(client.read, lambda: as_list(read()), READ_S)
         return checked_entries(self._file, client.read, result, position)
 
-    async def stored(self, topic: str) -> list[Stored] | None:
+    async def stored(self, topic: str, known: Mapping[int, Stored]) -> list[Stored] | None:
         """Return the messages of a topic that any application may have written; None if the client cannot tell.
-        Raises NeverComplete with the messages that are left, if some may have been removed."""
+        It may leave out those before the ``known`` one of a partition. Raises NeverComplete with the messages that are
+        left, if some may have been removed."""
         client: Any = await self.open()
         if not self._file.has("stored", client):
             return None
+        options = {"known": known} if known and "known" in signature(client.stored).parameters else {}
         try:
-            messages = await self._call(client.stored, lambda: _collected(client.stored(topic)), STORED_S)
+            messages = await self._call(client.stored, lambda: _collected(client.stored(topic, **options)), STORED_S)
         except NeverComplete as error:
             reason = visible_line(self._file.masked(str(error))) or str(self._file.failure(error, client.stored))
             raise NeverComplete(reason, found=self._checked_stored(client.stored, list(error.found))) from None
@@ -196,9 +198,10 @@ class Connection:
         system: Any = self._file.system
         await self._call(system.end_sessions, lambda: system.end_sessions(self._nodes, topic), PENDING_S)
 
-    async def read_all(self, topic: str, partition: int = 0) -> list[Entry]:
-        """Return all messages between the ends that a partition has now."""
-        return [entry async for batch in self.batches(topic, partition) for entry in batch]
+    async def read_all(self, topic: str, partition: int = 0, known: Stored | None = None) -> list[Entry]:
+        """Return all messages between the ends that a partition has now; if it has positions, from a known one on."""
+        start = known.position if known and self._file.has_positions else 0
+        return [entry async for batch in self.batches(topic, partition, start=start) for entry in batch]
 
     async def batches(
         self, topic: str, partition: int, message_bytes: int = 1, last: int | None = None, start: int = 0

@@ -140,6 +140,29 @@ def test_entries_of_a_stream_are_pending_by_their_rank(monkeypatch):
     assert (pending.held, pending.unacknowledged, pending.ranges, pending.is_exact) == (3, 5, None, False)
 
 
+@pytest.mark.parametrize("counts_reads", [True, False])
+@pytest.mark.parametrize("delivered", [3, 500, 997])
+def test_a_stream_is_counted_from_the_end_that_is_nearer_to_its_group(delivered, counts_reads):
+    """A replica's count of read entries may be wrong."""
+    listed = []
+
+    def xrange(topic, count, **ids):
+        first, last = (valkey.entry_id(ids[end])[0] for end in ("min", "max"))
+        listed.extend(range(max(first, 1), last + 1))
+        return [(b"%d-0" % number, {}) for number in listed]
+
+    group = {"name": b"billing", "last-delivered-id": b"%d-0" % delivered, "entries-read": delivered * counts_reads}
+    server = Keyspace({"orders": ("stream", 0)}, "")
+    server.xinfo_groups = lambda topic: [group]
+    server.xinfo_stream = lambda topic: {"length": 999, "last-generated-id": b"999-0"}
+    server.xpending_range = lambda *_: [{"message_id": b"%d-0" % number} for number in (delivered - 2, delivered + 1)]
+    server.xrange = xrange
+    (pending,) = valkey.pending_messages(server, "orders")
+    assert (pending.held, pending.unacknowledged) == (2, 1000 - delivered)
+    assert pending.ranges == [(0, delivered - 2, delivered - 1), (0, delivered + 1, 1000)]
+    assert len(listed) <= min(delivered, 999 - delivered) + 3 or not counts_reads
+
+
 @pytest.mark.parametrize(
     ("others", "stashed", "only_pops", "held", "unacknowledged"),
     [
@@ -174,6 +197,9 @@ class Keyspace:
 
     def xinfo_groups(self, topic):
         return [{"name": b"billing", "last-delivered-id": b"0-0"}]
+
+    def xinfo_stream(self, topic):
+        return {"length": 0, "last-generated-id": b"0-0"}
 
     def xpending_range(self, *_, **__):
         return []

@@ -189,8 +189,10 @@ def test_a_value_in_other_units_is_the_same_setting(module, given, reported, is_
 
 def valkey_client(entries, added=None, keyspace=(), kind=b"none", version="7.2.4", calls=()):
     def xrange(topic, **bounds):
-        names = [b"-", *(b"(" + name for name, _ in entries)]
-        return entries[names.index(bounds["min"]) :][:2]
+        starts = {b"-": 0} | {
+            mark + name: at + len(mark) for at, (name, _) in enumerate(entries) for mark in (b"", b"(")
+        }
+        return entries[starts[bounds["min"]] :][: bounds["count"]]
 
     sections = {"server": {"redis_version": version}, "commandstats": {f"cmdstat_{one}": {"calls": 1} for one in calls}}
     client = object.__new__(valkey.Client)
@@ -205,13 +207,16 @@ def valkey_client(entries, added=None, keyspace=(), kind=b"none", version="7.2.4
     return client
 
 
-def test_valkey_reads_entries_with_any_ids_and_fields():
+def test_valkey_reads_entries_with_any_ids_and_fields(monkeypatch):
+    monkeypatch.setattr("lab.systems.valkey.clients.PAGE", 2)
     entries = [(b"17-0", {b"order": b"a"}), (b"18-0", {b"n": b"b", b"body": b"c"}), (b"18-1", {b"n": b"d", b"m": b"e"})]
     assert [(one.body, one.keys) for one in valkey_client(entries).stored("orders")] == [
         (b"a", ["17-0", "a"]),
         (b"c", ["18-0", "b", "c"]),
         (b"n=d\nm=e", ["18-1", "d", "e"]),
     ]
+    _, *later = valkey_client(entries).stored("orders")
+    assert list(valkey_client(entries).stored("orders", {0: later[0]})) == later
 
 
 def test_valkey_takes_neither_a_trimmed_stream_nor_a_misnamed_one_for_complete():
@@ -266,9 +271,16 @@ def test_nats_reads_a_batch_at_once_and_single_messages_only_around_a_gap():
     assert asyncio.run(nats_client([1, 39], 40).read("orders", 1, 256)) == [(1, b"1"), (39, b"39")]
 
 
+def test_nats_asks_for_the_end_once_for_a_read_that_follows_its_ends():
+    client = nats_client(range(1, 9), 3, 6, 9)
+    assert asyncio.run(client.ends("orders")) == (1, 3)
+    assert [[at for at, _ in asyncio.run(client.read("orders", first, 256))] for first in (1, 3)] == [[1, 2], [3, 4, 5]]
+
+
 def test_nats_reads_a_stream_with_its_headers_unless_messages_were_removed():
     stored = asyncio.run(nats_client(range(1, 300), 300).stored("orders"))
     assert (len(stored), stored[-1].body, stored[-1].keys) == (299, b"299", ["orders.new", "id-299"])
+    assert asyncio.run(nats_client(range(1, 300), 300).stored("orders", {0: stored[289]})) == stored[289:]
     with pytest.raises(NeverComplete, match="has removed messages") as raised:
         asyncio.run(nats_client([2, 299], 300).stored("orders"))
     assert [message.position for message in raised.value.found] == [2, 299]

@@ -78,7 +78,7 @@ class Cluster:
         )
         return {"p": view}
 
-    async def read_topic(self, topic):
+    async def read_topic(self, topic, known):
         if self.failure:
             raise TopicUnreadError(self.failure)
         return self.others.get(topic, self.stored)

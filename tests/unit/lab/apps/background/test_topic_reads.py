@@ -53,7 +53,7 @@ def topic(monkeypatch, masters, reads, pending=()):
         master = masters.pop(0) if len(masters) > 1 else masters[0]
         return ([View(master, True, True)], []) if master else ([], ["broker-a has no master"])
 
-    async def read_topic(name):
+    async def read_topic(name, known):
         if isinstance(read := reads.pop(0) if len(reads) > 1 else reads[0], Exception):
             raise read
         return [StoredMessage("broker-a", at, key.encode(), (), {"flag": 7}) for at, key in enumerate(read)]

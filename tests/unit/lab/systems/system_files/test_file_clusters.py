@@ -123,8 +123,8 @@ def test_a_topic_is_read_from_all_of_its_partitions_or_not_at_all(tmp_path):
         await connection.send("orders", b"order", 20, partition=1)
         await connection.close()
         with pytest.raises(TopicUnreadError, match="how many partitions"):
-            await cluster.system.abilities.read_topic("unknown")
-        return [(message.group, message.body) for message in await cluster.system.abilities.read_topic("orders")]
+            await cluster.system.abilities.read_topic("unknown", ())
+        return [(message.group, message.body) for message in await cluster.system.abilities.read_topic("orders", ())]
 
     assert with_cluster(tmp_path, story, changes) == [("partition-1", b"order")]
 
