@@ -8,7 +8,7 @@ from lab.advice.assessment.aged_log import FILL_S
 from lab.advice.assessment.cluster_variant import Variant
 from lab.advice.events.event import Event, Victim
 from lab.apps.fault_steps.faults import CONSUMER, ROLL
-from lab.batch.admission import BUSY_SHARE, Demand
+from lab.batch.admission import USABLE_SHARE, Demand
 from lab.batch.plan_demand import plan_demand
 from lab.plan.aging_table import CHECKPOINT
 from lab.plan.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
@@ -32,7 +32,7 @@ def run_demand(variant: Variant) -> Demand:
 
 def runs_at_once(variant: Variant, cpus: float) -> float:
     """Return how many runs of this cluster are expected to fit on an idle machine."""
-    return max(1.0, BUSY_SHARE * cpus / run_demand(variant).cpus)
+    return max(1.0, USABLE_SHARE * cpus / run_demand(variant).cpus)
 
 
 def needs_all_cpus(variant: Variant, event: Event, cpus: float) -> bool:
