@@ -45,7 +45,7 @@ class Job:
 
     @property
     def has_cluster(self) -> bool:
-        """Whether its nodes are up, so that it has timers and deadlines. Its start and its judging can wait."""
+        """Whether its nodes are up, so that a wait for a CPU would show in its figures."""
         return Phase.START in self.ended_phases and Phase.DRAIN not in self.ended_phases
 
 
@@ -116,11 +116,15 @@ class Batch[AnyJob: Job](ABC):
                 job.ended_phases |= self.executor.ended_phases(job.name)
 
     def _rank_runs(self) -> None:
-        """Give the runs that start or are judged a low priority, as long as the cluster of another one is up."""
+        """Give the runs that start or are judged a low priority, as long as the cluster of another one is up.
+
+        A start has a time limit, so it gives way only if an admission has found that other programs leave CPUs free.
+        """
         if isinstance(self.executor, SharesMachine):
             is_any_up = any(job.has_cluster for job in self.running.values())
             for job in self.running.values():
-                self.executor.set_priority(job.name, is_low=is_any_up and not job.has_cluster)
+                may_wait = Phase.DRAIN in job.ended_phases or (self.admission is not None and not job.has_cluster)
+                self.executor.set_priority(job.name, is_low=is_any_up and may_wait)
 
     def _started(self, job: AnyJob) -> Future[Outcome]:
         try:
