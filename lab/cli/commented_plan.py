@@ -17,6 +17,7 @@ WIDTH: Final = 120
 FIRST_TABLES: Final = ("cluster",)
 LAST_TABLES: Final = ("load", "drain", "fault")
 WARNINGS: Final = {
+    "[nodes]": "for single nodes; these overrule the other tables",
     "[load]": "the lab's clients; set your own rate and size",
     "[[fault]]": "an example; `lab faults` lists all others",
 }

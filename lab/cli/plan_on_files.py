@@ -13,11 +13,13 @@ from typing import Any, Final
 from checkers.text.escaping import printable
 from lab.advice.assessment.weakest_topic import with_weakest_topic
 from lab.advice.config_parsing.configuration import Configuration
+from lab.advice.discovery.listing import is_stream
 from lab.advice.discovery.reading import read_configuration
 from lab.advice.discovery.unread import shell_argument
 from lab.advice.events.catalogue import EVENTS
 from lab.advice.findings.forecast import Failure
 from lab.cli.plan_of_files import RUN, add_defaults, elects_leaders, runnable_configuration
+from lab.errors import PlanError
 from lab.plan.key_overrides import is_declared_key
 from lab.plan.mistakes import SYSTEM, Mistake, ParsedToml, refusal, value_at
 from lab.plan.other_system import ALIKE
@@ -142,6 +144,8 @@ def configuration_with_files(path: Path, options: RunOptions) -> Configuration:
 
 def _read_files(path: Path, options: RunOptions) -> Configuration:
     """Unless the options name a topic, the cluster has the one that cuts harm most."""
+    if options.files is not None and not (is_stream(options.files) or options.files.exists()):
+        raise PlanError(printable(f"{options.files} does not exist; after the plan, name your configuration files"))
     read_files = partial(
         read_configuration,
         options.files,

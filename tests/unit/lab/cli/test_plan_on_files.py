@@ -212,6 +212,8 @@ def test_mistakes_are_refused_with_their_line(text, words):
 
 
 def test_only_rocketmqs_files_can_be_simulated():
+    with pytest.raises(PlanError, match="conf does not exist"):
+        checked()
     lab("new", "--example", "nats", "conf")
     with pytest.raises(PlanError, match="has the files of nats"):
         checked()

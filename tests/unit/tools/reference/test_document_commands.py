@@ -36,6 +36,7 @@ USERS_FILES = {
         ),
         "brokerName=broker-a\nbrokerId=0\nbrokerRole=ASYNC_MASTER\n",
     ),
+    "conf/slave.conf": "brokerName=broker-a\nbrokerId=1\nbrokerRole=SLAVE\n",
     "k8s/rabbitmq.yaml": "apiVersion: rabbitmq.com/v1beta1\nkind: RabbitmqCluster\nmetadata: {name: mq}\n"
     "spec: {replicas: 3}\n",
     "check.sh": "#!/bin/sh\n",

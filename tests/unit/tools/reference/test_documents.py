@@ -49,13 +49,14 @@ def test_a_wrong_line_is_found() -> None:
 
 
 def test_the_plan_of_the_experiment_is_a_plan(tmp_path: Path) -> None:
-    example, _, _ = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/experiments.md").read_text(), re.DOTALL)
+    example, *_ = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/experiments.md").read_text(), re.DOTALL)
     (tmp_path / "mine.toml").write_text(example)
     assert len(plan_of(tmp_path / "mine.toml", RunOptions()).fault) == 3
 
 
 def test_the_example_of_a_plan_is_a_plan(tmp_path: Path) -> None:
-    _, example, with_batches = re.findall(r"```toml\n(.*?)```", (ROOT / "docs/experiments.md").read_text(), re.DOTALL)
+    page = (ROOT / "docs/experiments.md").read_text()
+    _, example, with_batches, *_ = re.findall(r"```toml\n(.*?)```", page, re.DOTALL)
     (tmp_path / "batches.toml").write_text(with_batches)
     assert plan_of(tmp_path / "batches.toml", RunOptions()).load.send_batch == 10
     (tmp_path / "mine.toml").write_text(example)
