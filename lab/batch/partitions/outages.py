@@ -42,7 +42,7 @@ class Outage:
         if self.is_endless:
             text = f"{before_length}{length}, and not back at the end"
         elif self.follows_healing:
-            text = f"{before_length}{length} after the healing"
+            text = f"{before_length}{length} once healed"
         elif self.from_s is not None and abs(self.from_s) >= NOTABLE_S:
             beginning = f"{abs(self.from_s):.0f} s {'into' if self.from_s > 0 else 'before'} the cut"
             text = f"{before_length}{length}, from {beginning}"

@@ -298,7 +298,7 @@ def _changes(result: BatchResult) -> Iterator[str]:
     if any(cell.lost and not cell.is_settled for cell in result.cells):
         yield "these runs name no setting that prevents the loss."
     elif not result.has_expectations and all(map(_is_safe, result.cells)):
-        yield from ["nothing against a loss, as far as these runs show."] * (not result.doubts)
+        yield from ["none is needed against a loss, as far as these runs show."] * (not result.doubts)
 
 
 def _is_safe(cell: CellResult) -> bool:

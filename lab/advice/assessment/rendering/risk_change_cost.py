@@ -225,7 +225,7 @@ def _known_loss_texts(candidate: Candidate) -> Iterator[str]:
     """Yield a sentence that counts the losses from other tests which may occur even with the advice, if there are
     any."""
     if known := count_remaining_known_losses(candidate):
-        yield f"{many(known, 'known loss', 'known losses')} from other tests may still occur."
+        yield f"Other tests found {many(known, 'cause')} of loss that may remain."
 
 
 def _what_to_do_if_no_advice(assessment: Assessment, candidate: Candidate, risks: Risks, state: AdviceState) -> str:

@@ -151,7 +151,7 @@ def test_a_setting_that_differs_is_in_the_table_and_only_an_equal_one_is_called_
 def test_a_loss_on_the_vendors_servers_is_in_the_answer():
     result = comparison(cell(VALID, stored=StoredCell("invalid", (1, 2))), stored_servers="Vendor 1")
     assert "On Vendor 1, key=a lost messages, too." in conclusion(result)
-    assert "nothing against a loss" not in conclusion(result)
+    assert "none is needed against a loss" not in conclusion(result)
 
 
 def test_a_comparison_is_listed_and_opened_until_a_newer_run_begins(tmp_path):

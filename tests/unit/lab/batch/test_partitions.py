@@ -301,13 +301,13 @@ BROKEN = replace(outcome(CourseKind.KEPT_SERVING, "invalid"), records=(Check("C1
     ("run", "text"),
     [
         (SERVING, "kept serving"),
-        (outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1), "down for 1.5 s after the healing"),
+        (outcome(CourseKind.FAILED_OVER, sends=(34, 35.5), takeover_s=3.1), "down for 1.5 s once healed"),
         (outcome(CourseKind.PAUSED, sends=(0, 8)), "down for 8.0 s"),
         (outcome(CourseKind.PAUSED, sends=(0, 29, "groups")), "down during the cut (29 s), in part"),
         (outcome(CourseKind.KEPT_ELECTING, sends=(2, 23.4)), "down for 21 s, from 2 s into the cut"),
         (outcome(CourseKind.KEPT_SERVING, deliveries=(0, 29)), "deliveries down during the cut (29 s)"),
         (replace(SERVING, consumer_standstill_s=(28.0, 29.0)), "deliveries down during the cut (28 s)"),
-        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "down for 4.0 s after the healing"),
+        (replace(SERVING, outages_without_fault=(recovery(50, 54),)), "down for 4.0 s once healed"),
         (ALONE, "900 messages on one node only; kept serving"),
         (outcome(CourseKind.NOT_MEASURED), "sends not measured"),
     ],
@@ -350,7 +350,7 @@ def test_a_cell_shows_an_outage_after_the_healing(matrix_of):
     healed_s = failover.faults[0].healing.begin_s
     later = {"state": "recovered", "rto": [5.1, 5.5], "certain": [healed_s + 1, healed_s + 6.1]}
     matrix = matrix_of({"cut": replace(failover, outages=(failover.faults[0].rto, later))})
-    assert text_of(matrix) == "down for 8.0 s, and for 5.1 s after the healing"
+    assert text_of(matrix) == "down for 8.0 s, and for 5.1 s once healed"
     assert "cut interrupted it for up to 5.1 s after the healing" in conclusion(matrix)
 
 
