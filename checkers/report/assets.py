@@ -1,4 +1,4 @@
-"""Loads what the pages share: templates, style and scripts (folder `page`); packs the data that the scripts read."""
+"""Loads the templates, style and scripts of the HTML reports (folder `page`), and packs the data for the scripts."""
 
 import base64
 import hashlib

@@ -1,7 +1,4 @@
-"""Returns the data from which the page draws the cluster, and the log lines that it shows.
-
-Returns the data from which the page draws the cluster and the lanes of its nodes. Times are seconds.
-"""
+"""Prepares the data from which the HTML report of a run draws the cluster and its nodes. Times are seconds."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

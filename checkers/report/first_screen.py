@@ -1,4 +1,7 @@
-"""The summary with which a report begins: what is lost or stops and why, what to change, and if that was tested."""
+"""Builds the summary at the top of a run's HTML report: what was lost or stopped and why, and what to change.
+
+It also says whether that change was tested.
+"""
 
 import shlex
 from collections.abc import Iterable, Iterator, Sequence

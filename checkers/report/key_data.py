@@ -1,4 +1,4 @@
-"""Prepares the page of a user's own programs: the state of each key, the data of its chart, and the totals."""
+"""Prepares the data for the HTML report of `lab try`: how far each message key got, its chart, and the totals."""
 
 from collections import Counter
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Returns the data for two kinds of rows above the charts of the page: the leaders of each group, and the faults."""
+"""Prepares the rows above the charts of a run's HTML report: the leaders of each replica group, and the faults."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any

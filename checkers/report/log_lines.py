@@ -1,4 +1,4 @@
-"""Chooses the log lines of the nodes that the page of a run shows beside its operations.
+"""Chooses the servers' log lines that a run's HTML report shows beside its operations.
 
 Recordings of release 0.1.0 do not say when their clock was zero; the name of their folder does, to the second.
 """

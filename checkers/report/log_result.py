@@ -1,4 +1,4 @@
-"""What the first screen of a report shows about the linearizability of the logs: the line, and one anomaly."""
+"""Builds the linearizability result at the top of a run's HTML report: one line, and the worst anomaly."""
 
 from dataclasses import dataclass
 

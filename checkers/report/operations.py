@@ -1,4 +1,4 @@
-"""Packs the operations of a run as columns for the page: requests, responses, and the fate of each message.
+"""Packs a run's operations as columns for its HTML report: requests, responses, and what became of each message.
 
 The columns are JSON arrays of integers, and growing numbers are stored as differences, since these compress well and a
 browser reads them fast. `page/run.js` unpacks them. To save memory, they stay numpy arrays until they are encoded.

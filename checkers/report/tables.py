@@ -1,4 +1,4 @@
-"""Builds the tables that the page and the terminal report share, from the details of several checks."""
+"""Builds the tables that a run's HTML report and terminal report share, from the details of several checks."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

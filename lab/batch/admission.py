@@ -1,4 +1,4 @@
-"""Decides whether one more run may start without taking CPU time or memory from the runs that go on."""
+"""Decides whether a batch may start one more test run without taking CPU time or memory from those in progress."""
 
 import math
 import time

@@ -1,4 +1,4 @@
-"""Takes back the settings that a simulated search has drawn for a run, so that a shrunk plan keeps few. Pure."""
+"""Resets the settings that a simulated `lab search` chose at random, so that the minimized test plan keeps few."""
 
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple

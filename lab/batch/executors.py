@@ -1,4 +1,4 @@
-"""Carry out several runs of a batch at a time: on this machine, or on the workers of a Dask cluster."""
+"""Executors that carry out several test runs at a time: on this machine, or on the workers of a Dask cluster."""
 
 import os
 import socket

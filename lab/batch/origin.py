@@ -1,4 +1,4 @@
-"""The origin of measured figures: the lab's code, the machine, and how much of it other work used meanwhile."""
+"""Records where measurements come from: the lab's code, the machine, and how busy that was with other work."""
 
 import os
 import platform

@@ -1,4 +1,4 @@
-"""Estimates what the run of a plan needs of the machine. No verdict depends on these figures."""
+"""Estimates the CPUs and memory that a test run needs, for scheduling. No verdict depends on these figures."""
 
 from dataclasses import replace
 from typing import Final

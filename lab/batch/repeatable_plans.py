@@ -1,4 +1,4 @@
-"""Makes the plans that repeat what happened in a stored run, for replays and as the start of shrinking."""
+"""Builds test plans that repeat the faults of a stored run, for `lab replay` and as the start of `lab shrink`."""
 
 from typing import Final
 

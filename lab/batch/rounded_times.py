@@ -1,4 +1,4 @@
-"""Rounds the times of a plan's listed faults, so that a shrunk plan is easy to read. Pure."""
+"""For `lab shrink` and `lab search`: rounds the times of a minimized test plan's faults, so that it is easy to read."""
 
 from collections.abc import Collection, Iterator
 from typing import Final

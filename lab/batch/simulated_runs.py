@@ -1,4 +1,4 @@
-"""Simulated runs that leave no files, for a search through many seeds."""
+"""Runs and checks test plans in simulation without keeping their files, for `lab search` over many seeds."""
 
 import gc
 import tempfile

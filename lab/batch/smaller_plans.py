@@ -1,4 +1,4 @@
-"""Generates smaller plans that may reproduce a failure: less time, fewer faults, fewer clients and nodes. Pure."""
+"""Generates smaller test plans for `lab shrink` and `lab search`: less time, fewer faults, clients and nodes."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise

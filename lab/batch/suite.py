@@ -1,4 +1,6 @@
-"""Carries out the missing runs of a table, several at a time, and stores each outcome at once.
+"""Runs a matrix of tests in parallel, and stores each result at once, so that an interrupted command can continue.
+
+A *cell* of the matrix is one test plan in one configuration.
 
 Suites, comparisons, the partition matrix, `lab defects`, `lab bisect` and assessments all run their cells like this:
 

@@ -1,4 +1,4 @@
-"""The cells of a table of runs, each a scenario in one configuration: the result of its runs, and which run is due."""
+"""One cell of a test matrix (a scenario in one configuration): what its runs show, and whether it needs another."""
 
 import itertools
 from collections.abc import Collection, Sequence

@@ -1,4 +1,4 @@
-"""Decides after which injection or healing an outage began. It belongs to that one fault, or to none."""
+"""Attributes each outage to the fault after whose injection or healing it began, or to none."""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence

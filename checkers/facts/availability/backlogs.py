@@ -1,4 +1,4 @@
-"""Tells an outage of deliveries from a wait that needs no broken service: behind a backlog, or for a redelivery."""
+"""Tells a real outage of deliveries from a wait behind a consumer's backlog, or for a redelivery."""
 
 from collections.abc import Iterator, Sequence
 from functools import cached_property

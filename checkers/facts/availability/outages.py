@@ -1,4 +1,4 @@
-"""Finds the outages of a timeline: the gaps between two successes in which a request failed or waited."""
+"""Finds the outages in a series of requests: the gaps between two successes in which a request failed or waited."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace

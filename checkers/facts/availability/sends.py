@@ -1,4 +1,4 @@
-"""The timelines of sends: to the whole cluster, to each replica group, and to each queue."""
+"""Extracts from a history when sends were tried and acknowledged, per cluster, replica group and queue."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Replays an order of operations, and extends a partial one: the page draws nothing that has not passed this replay."""
+"""Replays a linearization order to confirm it, and extends a partial one, for the HTML view of a checked history.
+
+The page draws nothing that has not passed this replay.
+"""
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field

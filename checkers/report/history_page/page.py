@@ -1,4 +1,4 @@
-"""Renders the page of a checked history: one file that needs no network, in which its texts stay text."""
+"""Renders the HTML page of `lab check --report`: one self-contained file, with all texts of the history escaped."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

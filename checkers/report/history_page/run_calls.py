@@ -1,4 +1,4 @@
-"""The counter-example and the section on linearizability for the page of a run without messages.
+"""Builds the HTML report's linearizability section and counter-example for workloads such as a register or a lock.
 
 Both show the result of the check operations-linearizable. The view has the operations of one key: that of the
 counter-example, or else the one in use during the first fault.

@@ -1,4 +1,4 @@
-"""The section on linearizability of a run's page: each queue judged as one strict log, with a view of a part of it.
+"""Builds the linearizability section of a run's HTML report: each queue checked as one strict log, with an excerpt.
 
 A run has too many operations for its page, so a view has all operations at a range of offsets: around the first
 anomaly, or else around the first fault. Leaving out whole offsets keeps a legal history legal.

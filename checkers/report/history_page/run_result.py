@@ -1,4 +1,4 @@
-"""Gives the page of one of the lab's own histories the words, the counts and the example of that run's report."""
+"""For `lab check --report` on a history that the lab recorded: reuses its run's wording, counts and example."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The state of one object of each model, to replay an order: is an operation legal next, and if not, why?
+"""Sequential models (register, lock, queue and others) that tell whether an operation is legal next, and if not, why.
 
 The checkers decide on columns of numbers and keep no states. These classes work on recorded operations and share no
 code with them, so an order that passes here has been confirmed a second time.

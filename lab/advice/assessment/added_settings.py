@@ -1,4 +1,4 @@
-"""The settings that the lab adds to those of a user's cluster before it runs it under its own load."""
+"""The client settings that `lab assess` adds to a user's configuration in order to run its own load on the cluster."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

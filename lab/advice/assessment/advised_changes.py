@@ -1,4 +1,4 @@
-"""The changes that an assessment advises for one row, with their places in the user's files."""
+"""The data types for the setting changes that `lab assess` recommends, with their places in the user's files."""
 
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field

@@ -1,4 +1,4 @@
-"""How the run of an event gets a log of several files within seconds. Nothing runs here."""
+"""For `lab assess`: builds the settings that make brokers roll over to a second log file before the first fault."""
 
 import math
 from collections.abc import Mapping

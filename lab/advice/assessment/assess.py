@@ -1,4 +1,4 @@
-"""Carries out an assessment: the events on each candidate, the search for advice, and the table with all of it."""
+"""The main flow of `lab assess`: runs the failure scenarios on each cluster, and searches for safer settings."""
 
 import contextlib
 import math

@@ -1,4 +1,4 @@
-"""Puts the audit into the result of an assessment, and compares each row with its forecast."""
+"""Adds the findings of `lab audit` to the result of `lab assess`, and compares each measurement with its prediction."""
 
 import contextlib
 from collections.abc import Collection, Iterator, Mapping

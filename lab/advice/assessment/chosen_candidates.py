@@ -1,4 +1,4 @@
-"""The clusters that a user names for an assessment: reads them, and downloads their servers."""
+"""Reads the configuration of the clusters that a user names for `lab assess`, and downloads their servers."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The load of --rate, --size and --workload, with as many clients as that rate needs."""
+"""Applies --rate, --size and --workload of `lab assess` to the client load, with as many clients as that rate needs."""
 
 import math
 import re

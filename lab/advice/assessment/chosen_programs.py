@@ -1,4 +1,4 @@
-"""The programs that a user names for an assessment."""
+"""Parses the options of `lab assess` that name the user's own producer and consumer programs."""
 
 from collections.abc import Iterable
 

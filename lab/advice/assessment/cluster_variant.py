@@ -1,4 +1,4 @@
-"""A user's cluster with or without changed settings: its claims, and its plan for each event. Nothing runs here."""
+"""For `lab assess`: a user's cluster with or without changed settings, its guarantees, and a test plan per failure."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""Whether a run has done worse than its forecast allows. A forecast names the worst, so a better run fits it. Pure."""
+"""For `lab assess`: tells whether a run has done worse than `lab audit` predicted from the configuration.
+
+A prediction names the worst case, so a better run fits it.
+"""
 
 from enum import Enum, auto
 from typing import Final

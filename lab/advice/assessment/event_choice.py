@@ -1,4 +1,4 @@
-"""Checks the names of events in --only and --accept."""
+"""Validates the names of failure scenarios in the options --only and --accept of `lab assess`."""
 
 from collections.abc import Collection, Iterator, Sequence
 

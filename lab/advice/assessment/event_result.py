@@ -1,4 +1,4 @@
-"""What one event of an assessment did to one cluster: a row of its table, with its measurements and its verdict.
+"""The data types for one row of the table of `lab assess`: what one failure scenario did to one cluster.
 
 Texts are whole sentences unless a field says otherwise. They may contain text from the user's files.
 """

@@ -1,4 +1,4 @@
-"""Where an assessment is stored: in ``assess-NAME-START``, to whose newest the link ``assess-NAME`` points."""
+"""Chooses the output folder of `lab assess`: ``assess-NAME-START``. The link ``assess-NAME`` points to the newest."""
 
 import itertools
 import os

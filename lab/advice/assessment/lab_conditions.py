@@ -1,4 +1,4 @@
-"""The machine, network and clients on which the lab tests a cluster, as far as they change its figures."""
+"""For `lab assess`: records how the lab's machine, network and clients may affect a cluster's measurements."""
 
 from collections.abc import Iterator
 from dataclasses import replace

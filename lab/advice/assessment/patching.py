@@ -1,4 +1,4 @@
-"""Turns the advice of an assessment, or the fixes of an audit, into patches."""
+"""Writes the changes that `lab assess` or `lab audit` recommends as patches of the user's configuration files."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

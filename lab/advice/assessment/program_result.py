@@ -1,4 +1,4 @@
-"""What the events did to a user's own programs: the column that stands beside that of the lab's clients."""
+"""The data types for what the failure scenarios of `lab assess` did to the user's own programs."""
 
 from dataclasses import KW_ONLY, dataclass
 from enum import StrEnum, auto

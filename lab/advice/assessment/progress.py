@@ -1,4 +1,4 @@
-"""How far an assessment has come, for a display that follows it."""
+"""The data types for the progress of a running `lab assess`: the state of each failure scenario on each cluster."""
 
 from collections.abc import Callable
 from dataclasses import KW_ONLY, dataclass

@@ -1,4 +1,4 @@
-"""What a user asks of an assessment, and what --dry-run prints about it."""
+"""The options of `lab assess` as data, and the preview that its --dry-run prints."""
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

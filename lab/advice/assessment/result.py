@@ -1,4 +1,4 @@
-"""The result of an assessment: what the screen, the page, Markdown and JSON show, and what `brokerlab.assess` returns.
+"""The data types for the whole result of `lab assess`, which all its outputs show and `brokerlab.assess` returns.
 
 Texts are whole sentences unless a field says otherwise. They may contain text from the user's files.
 """

@@ -1,4 +1,4 @@
-"""Finds what fails the audit in the user's applications, and what no run with the lab's own clients can show."""
+"""For `lab assess`: finds the audit's errors in the user's application code, which runs with the lab's clients miss."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Chooses the topic that an assessment tests, and finds those for which its result does not hold."""
+"""Chooses the topic that `lab assess` tests, and finds the topics for which its result does not hold."""
 
 from collections.abc import Callable, Collection
 from dataclasses import replace

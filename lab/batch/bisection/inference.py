@@ -1,4 +1,4 @@
-"""Concludes from runs which release is the first to fail, and chooses the release for the next run. Pure.
+"""For `lab bisect`: estimates from the runs so far which release is the first to fail, and picks the next to test.
 
 One failed run proves that a release has the failure. A passed run proves little, since a plan may fail only sometimes.
 So each release gets the probability that it is the first to fail, under two assumptions: all releases after that one

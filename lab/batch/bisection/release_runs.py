@@ -1,4 +1,4 @@
-"""The runs of a bisection, as the agenda of a table in which each run is a cell."""
+"""Carries out the test runs of `lab bisect` on one release after another, and classifies how each has ended."""
 
 import itertools
 import time

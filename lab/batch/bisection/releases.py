@@ -1,4 +1,4 @@
-"""The releases that a bisection tries, and the plan that each of them gets."""
+"""Lists the broker releases that `lab bisect` tries, and adapts the failed run's test plan to each."""
 
 from collections.abc import Sequence
 

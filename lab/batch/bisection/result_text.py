@@ -1,4 +1,4 @@
-"""Renders the result of a bisection for the terminal and as JSON."""
+"""Renders the result of `lab bisect`, the first failing release, for the terminal and as JSON."""
 
 import json
 from collections.abc import Iterator, Sequence

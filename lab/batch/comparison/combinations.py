@@ -1,4 +1,4 @@
-"""Turns the values of --vary into the options of each cell of a comparison."""
+"""Expands the values of `lab run --vary`, such as ``acks=1,all``, into the combinations of settings to compare."""
 
 import itertools
 import math

@@ -1,4 +1,7 @@
-"""Finds out whether all cells of a comparison meet the same failures. A promotion answers one, and may differ."""
+"""Tells whether all configurations that `lab run --vary` compares get the same faults.
+
+An operator's promotion of a follower is a response to a fault, so it may differ.
+"""
 
 from collections import Counter
 from collections.abc import Sequence

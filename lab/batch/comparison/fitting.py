@@ -1,4 +1,4 @@
-"""Fits one plan to cells of different systems, releases and modes: each leaves out what it lacks."""
+"""For `lab run --vary`: adapts one test plan to each broker, release and topology by dropping what that lacks."""
 
 import copy
 from collections.abc import Mapping, Sequence

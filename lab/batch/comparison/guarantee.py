@@ -1,4 +1,4 @@
-"""What the settings of a cell guarantee, and whether that rules out a loss by the faults of a run. Pure."""
+"""For `lab run --vary`: tells whether one configuration's guarantees rule out message loss under a run's faults."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""`lab compare`: two stored runs as the cells of a table."""
+"""`lab compare`: puts two stored runs side by side in a table, with the settings and results that differ."""
 
 from typing import Final
 

@@ -1,4 +1,7 @@
-"""What is shipped beside a comparison's plan: its results on the vendor's servers, and what the manual recommends."""
+"""Reads the reference results and the recommendation that ship beside a test plan for `lab run --vary`.
+
+The results were measured on the vendor's servers.
+"""
 
 from pathlib import Path
 from typing import Final

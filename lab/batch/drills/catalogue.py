@@ -1,4 +1,4 @@
-"""Reads the list of drills with their texts in English and Chinese."""
+"""Reads the list of drills (shipped failure tests of RocketMQ), with their texts in English and Chinese."""
 
 import functools
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""The figures of a drill's run, taken from its verdict, and the file that keeps them for each system."""
+"""Extracts and stores the measurements of the drills, the shipped failure tests of RocketMQ."""
 
 from pathlib import Path
 from typing import Final

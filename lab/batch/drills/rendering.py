@@ -1,4 +1,4 @@
-"""Renders the drills with their figures: as sections of the manual, and as a list for a terminal."""
+"""Renders the drills (shipped failure tests of RocketMQ) with their measurements, for the manual and a terminal."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

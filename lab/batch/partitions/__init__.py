@@ -1,1 +1,1 @@
-"""The partition matrix: one run for each cut and cluster, and what happened in each."""
+"""`lab run partitions`: tests each network partition (*cut*) on each cluster, and tabulates the results."""

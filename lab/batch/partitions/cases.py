@@ -1,4 +1,4 @@
-"""The cells of the partition matrix: which cuts a cluster gets, and the tables of the plan for each."""
+"""For `lab run partitions`: chooses the network partitions to test on a cluster, and builds a test plan for each."""
 
 import math
 import re

@@ -1,4 +1,4 @@
-"""Draws a measured partition as an inline SVG."""
+"""Draws a network partition as an inline SVG, for the page of `lab run partitions`."""
 
 import math
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""Carries out the runs of a partition matrix: each cut alone, and then with a failover where that can lose messages."""
+"""Runs the tests of `lab run partitions`: each partition alone, then with a failover where that can lose messages."""
 
 import dataclasses
 import time

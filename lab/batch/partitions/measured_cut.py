@@ -1,4 +1,4 @@
-"""Reads from a run's history which links its partition has cut, for how long, and who took over meanwhile."""
+"""Reads from a run's history which links a network partition has cut, for how long, and who took over meanwhile."""
 
 from collections.abc import Sequence
 from dataclasses import replace

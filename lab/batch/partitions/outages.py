@@ -1,4 +1,4 @@
-"""The outages of sends and deliveries under one network cut, and the messages that it left on a single node."""
+"""For `lab run partitions`: the outages under one network partition, and the messages that it left on a single node."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""`lab search` on real servers.
+"""`lab search` on real servers: looks for bugs with randomly drawn faults and workloads, and minimizes each failure.
 
 * `examined_run`: what a search keeps of a run's folder, such as the kinds of lines that the nodes logged
 * `loads`: the workloads, consumers and retries to draw from; `run_choice`: the next run; `known_defects`: what to avoid

@@ -1,4 +1,4 @@
-"""Counts the situations, the workloads and the checks of a search. Only runs with a verdict count."""
+"""Counts the fault scenarios, workloads and checks that `lab search` has covered. Only runs with a verdict count."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,4 @@
-"""The sentences that say what a search has tested, and what it has not."""
+"""Renders the coverage of `lab search`: which fault scenarios and workloads it has tested, and which it has not."""
 
 from collections.abc import Iterator
 from typing import Final

@@ -1,4 +1,4 @@
-"""Reads what a search needs from the folder of a finished run, on the machine that carried it out.
+"""For `lab search`: reads a finished run's symptom, faults and kinds of log lines, on the machine that ran it.
 
 The folder of a valid run is then removed, and so are the stores of an unknown one.
 

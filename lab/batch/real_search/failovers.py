@@ -1,5 +1,7 @@
-"""Tells whether a search can have a failover, and with which options it would. Without one, valid runs say nothing
-about elections and promotions, although the cluster has them."""
+"""Tells whether `lab search` can cause a leader failover with the user's options, and which options would let it.
+
+Without a failover, valid runs say nothing about elections and promotions, although the cluster has them.
+"""
 
 import contextlib
 import shlex

@@ -1,4 +1,4 @@
-"""The kinds of file operations that the runs of a search have seen, and those at which a node has crashed."""
+"""Tracks which kinds of file operations the runs of `lab search` have seen, and at which they have crashed a node."""
 
 from collections import Counter
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Groups the failed runs of a search, so that one defect is repeated, shrunk and reported once."""
+"""Groups the failed runs of `lab search`, so that one bug is reproduced, minimized and reported once."""
 
 import tomllib
 from collections.abc import Sequence

@@ -1,5 +1,7 @@
-"""What a search does about known defects: it avoids accepted ones or passes over them, and stops drawing a fault that
-keeps showing one."""
+"""Keeps `lab search` from finding the same known broker bugs again and again.
+
+It avoids or passes over those that --accept names, and stops drawing a fault that keeps showing one.
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The loads from which a search draws: workloads, consumer groups and retries, within the system's claims.
+"""Builds the client loads that `lab search` draws from: workloads, consumer groups and retries that suit the broker.
 
 A load is the user's plan with further keys. The ordinary checks of a plan decide whether the clients can run it, so a
 new workload needs no entry here.

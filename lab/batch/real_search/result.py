@@ -1,4 +1,4 @@
-"""The result of a search on real servers as data: its findings, and what was tried. `--json` prints it.
+"""The result of `lab search` on real servers as data: the failures found, and what was tried. `--json` prints it.
 
 It keeps the settings that a search has added to a run apart from those that the user has written.
 """

@@ -1,4 +1,4 @@
-"""Writes the result of a search on real servers: a page, and for each finding its plan and a Markdown text."""
+"""Writes the result of `lab search` on real servers: a page, and for each failure a test plan and a Markdown text."""
 
 import os
 import re

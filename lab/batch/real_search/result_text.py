@@ -1,4 +1,4 @@
-"""The sentences about the result of a search on real servers, and the result for the terminal."""
+"""Puts the result of `lab search` on real servers into sentences, and renders it for the terminal."""
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence

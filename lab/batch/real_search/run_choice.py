@@ -1,4 +1,4 @@
-"""Chooses the next run of a search from what the earlier and the running ones have tried.
+"""Chooses the faults and the workload of the next run of `lab search`, from what the other runs have tried.
 
 Situations that have not occurred come first. After that, half of the runs have random faults, operations or crashes at
 file operations, a quarter repeat the rarest situations, and a quarter have the other workloads.

@@ -1,4 +1,7 @@
-"""A search on real servers: tries seeds until its time is up or one fails, then shrinks and repeats each finding."""
+"""The main loop of `lab search` on real servers: tries random seeds, then minimizes and reproduces each failure.
+
+It tries seeds until its time is up or one fails.
+"""
 
 import contextlib
 import time

@@ -1,4 +1,4 @@
-"""Carries out the runs of a search on real servers, and stores each result at once."""
+"""Carries out the test runs of `lab search` on real servers, and stores each result at once."""
 
 import contextlib
 import shutil

@@ -1,4 +1,4 @@
-"""Which everyday uses of a store a run has had, so that a search can say which of them it never tested."""
+"""Tells which everyday uses of the broker's storage a run has exercised, so that `lab search` can list the others."""
 
 from typing import Final
 

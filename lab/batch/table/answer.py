@@ -1,4 +1,4 @@
-"""The answer of a result of many runs in sentences: what was lost, what stopped, what to change, and the causes."""
+"""Summarizes a table of test runs in sentences: what was lost, what stopped, what to change, and the causes."""
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""The drawings on the page of many runs: a plot of each compared figure, and each cut of a partition matrix."""
+"""Draws the charts on the HTML page of a table of test runs: each compared measurement, and each network partition."""
 
 import os
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""Lays a result of many runs out as one table of plain words and figures.
+"""Arranges the results of many test runs in the rows and columns of one table.
 
 One axis of plans gives a row to each cell, and two axes a grid with a phrase in each cell. A few cells that differ
 only by their settings stand side by side.

@@ -1,4 +1,4 @@
-"""The result of many runs as values: cells with their runs, what each cell shows, and the exit code."""
+"""The data types of a table of test runs: the runs of each plan and configuration, their result, and the exit code."""
 
 import shlex
 from collections import Counter

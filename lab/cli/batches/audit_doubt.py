@@ -1,4 +1,4 @@
-"""Says why valid runs of the partition matrix cannot pass a user's files."""
+"""For `lab run partitions`: says why a user's files do not pass `lab audit`, which valid runs cannot outweigh."""
 
 from pathlib import Path
 from typing import Final

@@ -1,4 +1,4 @@
-"""From the plan and the options of `lab run` to the tables of each cell of a comparison."""
+"""Builds the test plan of each configuration that `lab run --vary` compares, from the plan file and the options."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager

@@ -1,4 +1,4 @@
-"""`lab run --vary` and `--seeds`: checks all cells, carries out the runs that they lack, and renders the table."""
+"""`lab run --vary` and `--seeds`: validates each configuration, carries out the missing runs, and renders the table."""
 
 import sys
 from collections.abc import Iterator, Sequence

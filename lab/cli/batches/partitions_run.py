@@ -1,4 +1,4 @@
-"""`lab run partitions` and `lab run --cuts`: checks all cells of the matrix, runs them, and renders the result."""
+"""`lab run partitions` and `lab run --cuts`: tests each network partition on each cluster, and renders the table."""
 
 import contextlib
 import sys

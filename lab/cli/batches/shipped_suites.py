@@ -1,4 +1,4 @@
-"""`lab suite`: runs the shipped scenarios or drills, each of which must reach its expected verdict."""
+"""`lab suite`: runs the test plans that ship with the lab, each of which must reach its expected verdict."""
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""What the screen of a run quotes from the servers' logs, or else the command that prints them."""
+"""Renders the server log lines that a run's terminal result quotes, or else the command that prints them."""
 
 import re
 import shlex

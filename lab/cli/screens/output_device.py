@@ -1,4 +1,4 @@
-"""The terminal or pipe to which a result is printed."""
+"""Describes the terminal or pipe that a result is printed to (width, colours), and cuts text to a width."""
 
 import shutil
 import sys

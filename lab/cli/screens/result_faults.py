@@ -1,4 +1,4 @@
-"""The table of faults in the terminal's result."""
+"""Renders the table of faults in a run's terminal result, with the downtime and the lost messages of each."""
 
 import re
 from collections.abc import Mapping, Sequence

@@ -1,4 +1,7 @@
-"""The labelled rows at the end of the terminal's result. A row without a text is not printed."""
+"""Renders the labelled lines at the end of a run's terminal result, such as what was not tested and how to repeat it.
+
+A line without a text is not printed.
+"""
 
 from collections import Counter
 

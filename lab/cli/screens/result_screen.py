@@ -1,4 +1,4 @@
-"""The screen with which a run ends: the table of faults, the verdict, each cause once, and what to try.
+"""Renders the terminal result of `lab run`: the table of faults, the verdict, each cause once, and what to try.
 
 What holds for every run of a system, and what only limits a measurement, is left to the report and to `lab show`.
 """

@@ -1,4 +1,4 @@
-"""Renders the result of `lab try` as the screen of a run, with what was found about the programs."""
+"""Renders the terminal result of `lab try`, which tests the user's own producer and consumer programs under faults."""
 
 from collections.abc import Mapping
 from dataclasses import replace

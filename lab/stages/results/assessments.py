@@ -1,4 +1,4 @@
-"""Finds the assessments in a folder of runs, with their verdicts and the runs that belong to them."""
+"""Finds the stored results of `lab assess` in a folder of runs, with their verdicts and their runs."""
 
 import contextlib
 import os

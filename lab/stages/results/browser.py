@@ -1,4 +1,4 @@
-"""Opens the report of a run or the page of an assessment in the user's browser, or says which command does."""
+"""`lab open`: opens an HTML report in the user's browser, or says which command does."""
 
 import getpass
 import os

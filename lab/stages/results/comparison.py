@@ -1,6 +1,6 @@
-"""Compares two stored runs: the settings that differ, and their results.
+"""For `lab compare`: finds the settings and the results in which two stored runs differ.
 
-Says whether two compared runs really differ in latency, from the other stored runs with the same settings.
+It also says whether they really differ in latency, from the other stored runs with the same settings.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,4 @@
-"""The one rule that says whether runs have ended as their plan expects, and the exit code that follows from it."""
+"""Decides whether runs have reached the verdict that their test plan expects, and which exit code follows from that."""
 
 from collections.abc import Iterable, Sequence
 from enum import Enum

@@ -1,4 +1,4 @@
-"""Formats results so that they fit into the cell of a table."""
+"""Formats counts, downtimes and ages briefly enough for a table of runs."""
 
 from datetime import datetime
 from typing import Any, Final

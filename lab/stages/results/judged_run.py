@@ -1,4 +1,7 @@
-"""The one function by which the lab judges a run, new or stored. An import contract keeps others from doing so."""
+"""Runs the checkers on a run's history and returns the verdict: the one entry point for new and stored runs.
+
+An import contract keeps other modules from doing so.
+"""
 
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,5 +1,6 @@
-"""Names the known defects of a run's system that the evidence of its losses matches, and offers those that
-have only a symptom as candidates.
+"""Matches the failures of a run against the known bugs of its broker.
+
+A bug is named if the evidence of a loss matches it. One that has only a symptom is offered as a possible cause.
 """
 
 import functools

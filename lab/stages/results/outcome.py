@@ -1,4 +1,4 @@
-"""The outcome of one run, read from its stored verdict, for lists, comparisons and batches of runs."""
+"""Reads the summary of one run (verdict, faults, measurements) from its stored verdict, for lists and comparisons."""
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

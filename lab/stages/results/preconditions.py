@@ -1,4 +1,4 @@
-"""Tells whether a run has what a known defect needs in order to show."""
+"""Tells whether a run meets the preconditions of a known broker bug."""
 
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Finds out from a run's history which situations have occurred in it."""
+"""Detects in a run's history which fault scenarios have occurred, such as a paused leader, for `lab search`."""
 
 from collections.abc import Iterable, Iterator, Mapping
 

@@ -1,4 +1,4 @@
-"""Reads the results that the user's code gave when a run was judged, so that they can be shown without that code."""
+"""Reads the stored results of a user's own checkers, so that a run can be shown without executing that code."""
 
 from typing import Any
 

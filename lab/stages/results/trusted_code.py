@@ -1,4 +1,7 @@
-"""The user's code that may take part in judging a run. A run's folder only names it, since it may come from others."""
+"""Loads a user's own checkers and model, but only from files that the user has just named.
+
+A run's folder only names such code, since the folder may come from others.
+"""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

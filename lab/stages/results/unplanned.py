@@ -1,4 +1,4 @@
-"""The reasons why the plan in a run's folder does not repeat the run."""
+"""Records why a run cannot be replayed from its test plan, such as a command typed by hand, and refuses to."""
 
 from collections.abc import Sequence
 

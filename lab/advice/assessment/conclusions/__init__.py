@@ -1,1 +1,1 @@
-"""What follows from the rows of an assessment, as values without sentences. `rendering` only puts them into words."""
+"""Draws the conclusions of `lab assess` from its measurements, as data. `rendering` only puts them into words."""

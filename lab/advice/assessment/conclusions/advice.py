@@ -1,4 +1,4 @@
-"""How far the search for advice has come for a candidate, and what each step of the advice has shown."""
+"""For `lab assess`: tells whether safer settings were found for a cluster, and what each set of changes did."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

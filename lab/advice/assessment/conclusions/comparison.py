@@ -1,4 +1,4 @@
-"""How a further candidate differs from the first one, and which of them to choose."""
+"""For `lab assess` with several clusters: where each is safer or less safe than the first, and which to choose."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

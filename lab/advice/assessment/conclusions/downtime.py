@@ -1,4 +1,4 @@
-"""How long producers or consumers were down in the rows of a table."""
+"""For `lab assess`: sums up how long producers or consumers were down over all failure scenarios."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Selects and groups the known losses of the candidates."""
+"""For `lab assess`: selects and groups the known ways to lose messages that may affect the tested clusters."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

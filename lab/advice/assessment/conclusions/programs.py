@@ -1,4 +1,4 @@
-"""What the programs' column of a candidate shows."""
+"""For `lab assess`: pairs the results of the user's own programs with those of the lab's clients, per failure."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""What can be lost or stopped with the user's settings, and what the runs leave open."""
+"""For `lab assess`: rates a cluster's risk of message loss and outages, and finds what its runs leave open."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""What one row and one table of rows have shown."""
+"""For `lab assess`: classifies the result of each failure scenario, such as a loss or no recovery, and sums them up."""
 
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What the advice achieves against the user's losses, and what it costs."""
+"""For `lab assess`: computes which losses the recommended settings prevent, and what these settings cost."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The main reason for the verdict of an assessment, and what limits it."""
+"""Finds the main reason for the overall verdict of `lab assess`, and what limits that verdict."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

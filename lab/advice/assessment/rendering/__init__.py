@@ -1,4 +1,4 @@
-"""Shows an assessment: `render_text` for the screen, and `write_page` for the files to forward.
+"""Renders the result of `lab assess`: `render_text` for the terminal, and `write_page` for the files to forward.
 
 `document` has all of an assessment as blocks, and `screen` the short form with which a terminal ends. The other
 modules supply their tables and sentences.

@@ -1,4 +1,4 @@
-"""The advice of an assessment as blocks, in full and in brief, and the instructions for applying a patch."""
+"""Renders the changes that `lab assess` recommends, in full and in brief, and how to apply their patch."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The line under a row of the table: why it has failed, or why it has no result."""
+"""Renders the line below a failure scenario in the table of `lab assess`: why it has failed, or has no result."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

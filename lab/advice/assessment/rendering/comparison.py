@@ -1,4 +1,4 @@
-"""The answer to "should we move?": how each further candidate differs from the first, and what advice achieves."""
+"""Renders the arguments for and against moving to another cluster, when `lab assess` has tested several."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

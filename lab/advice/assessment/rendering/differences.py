@@ -1,4 +1,4 @@
-"""Differences between settings: the advice as a diff, and the values in which candidates differ."""
+"""For `lab assess`: renders the recommended settings as a diff, and the settings in which the clusters differ."""
 
 import json
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""An assessment as one document: a summary, the advice and the events, and below them all else, folded."""
+"""Assembles the report of `lab assess`: a summary, recommended changes, the result of each failure, and background."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The words for what a downtime consists of, and for the samples that it rests on."""
+"""Phrases the downtimes in the result of `lab assess`: what each consists of, and the samples that it rests on."""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""The two drawings of the page: the cluster, and the timeline of a row."""
+"""Draws the two figures on the HTML page of `lab assess`: the cluster, and the timeline of one failure scenario."""
 
 from dataclasses import dataclass
 from typing import Final

@@ -1,4 +1,4 @@
-"""The tables of an assessment's document: the events of one cluster or of several, and the user's programs."""
+"""Builds the tables of failure scenarios in the report of `lab assess`, for the clusters and the user's programs."""
 
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""What a reader sees first, on the page and in the terminal: one sentence, its colour, and what it depends on."""
+"""Renders the top of the result of `lab assess`: the verdict in one sentence, its colour, and its caveats."""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""The order of a table's rows, and which of them a reader can skip."""
+"""Sorts the failure scenarios in the table of `lab assess`, worst first, and decides which of them are collapsed."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""The words for known losses, which the assessment and the manual's tables share."""
+"""Phrases the known ways in which a broker loses messages, for `lab assess` and the manual's tables."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

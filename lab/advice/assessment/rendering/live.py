@@ -1,4 +1,4 @@
-"""Shows a running assessment on stderr: a live table on a terminal, and elsewhere a line for each row that ends."""
+"""Shows the progress of `lab assess` on stderr: a live table on a terminal, elsewhere a line per finished scenario."""
 
 import contextlib
 import math

@@ -1,4 +1,4 @@
-"""The first lines of `lab assess`, which need no server."""
+"""Renders what `lab assess` prints before it starts a server: the audit's findings, and the tests that it will skip."""
 
 from collections.abc import Collection, Iterator, Sequence
 

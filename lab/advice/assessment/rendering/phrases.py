@@ -1,4 +1,4 @@
-"""The words for the rows and the advice of an assessment."""
+"""The phrases that the outputs of `lab assess` share, for a failure scenario's result and the recommended changes."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

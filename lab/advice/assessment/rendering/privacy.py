@@ -1,4 +1,4 @@
-"""Takes absolute paths and passwords out of an assessment, since its page and its Markdown are made to be forwarded."""
+"""Removes absolute paths and passwords from the result of `lab assess`, whose reports are made to be forwarded."""
 
 import os
 import re

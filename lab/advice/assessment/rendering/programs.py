@@ -1,4 +1,4 @@
-"""The words for a user's own programs in an assessment."""
+"""Phrases what the failure scenarios of `lab assess` did to the user's own producer and consumer programs."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

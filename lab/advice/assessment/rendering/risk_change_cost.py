@@ -1,4 +1,4 @@
-"""The three lines with which an assessment begins: what can be lost or stopped, what to change, and what that costs.
+"""Renders the three summary lines of `lab assess`: what can be lost or stopped, what to change, and what that costs.
 
 They are for a reader who reads nothing else, so each also says what is unknown.
 """

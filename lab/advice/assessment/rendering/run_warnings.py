@@ -1,4 +1,4 @@
-"""The warnings of an assessment's runs, without those that it makes in its own words."""
+"""Collects the warnings of the runs of `lab assess`, without those that its report gives in other words."""
 
 from typing import Final
 

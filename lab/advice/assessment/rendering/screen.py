@@ -1,4 +1,4 @@
-"""Renders an assessment for a terminal. What is the same for every cluster of a system is left to the page."""
+"""Renders the result of `lab assess` for a terminal. What holds for every cluster of a broker is left to the page."""
 
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The short table of events, which fits a terminal of 80 columns, and the causes of its results."""
+"""Renders the table of failure scenarios of `lab assess` for a terminal of 80 columns, with the causes of failures."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

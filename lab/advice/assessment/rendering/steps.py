@@ -1,4 +1,4 @@
-"""The words for the steps of the advice: what each has achieved, what it costs, and what remains."""
+"""Phrases each set of changes that `lab assess` recommends: what it has achieved, what it costs, and what remains."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

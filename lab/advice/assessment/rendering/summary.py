@@ -1,4 +1,4 @@
-"""An assessment in sentences: its verdict, the losses and stalls of all rows, and what was not found out."""
+"""Summarizes the result of `lab assess` in sentences: the verdict, all losses and outages, and what remains unknown."""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""The table that sets the losses of candidates against their stalls and latency, with and without the advice."""
+"""Builds the table of `lab assess` that sets message loss against downtime and latency, before and after tuning."""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,1 +1,1 @@
-"""The runs of a candidate: the row of each event, the search for advice, and its cost in latency."""
+"""The test runs of `lab assess`: each failure scenario, the search for safer settings, and their cost in latency."""

@@ -1,4 +1,4 @@
-"""The search for the smallest change with which an event loses nothing. It chooses what to try, and runs nothing.
+"""For `lab assess`: chooses the settings to try, to find the smallest change with which a failure loses no message.
 
 One run without a loss may be luck. So the search aims at the fewest settings with which the claims promise to survive
 the event. A thorough search tries a single setting first, but only after a large loss, whose absence is no luck.

@@ -1,4 +1,4 @@
-"""Decides which changes each step of the advice has, and which events are run with it.
+"""For `lab assess`: groups the recommended changes into steps, and decides which failures are rerun with each step.
 
 Step 1 (`Goal.ONE_NODE`) is against the failure of one node, and step 2 (`Goal.POWER_CUT`) adds what a power cut of all
 nodes needs. `Goal.SERVERS_ALONE` replaces step 1 for users who cannot change their application.

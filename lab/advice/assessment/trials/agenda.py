@@ -1,4 +1,4 @@
-"""The runs that an assessment needs next, in the order in which they should start, and how far it has come."""
+"""Schedules the test runs of `lab assess`: which are needed next and in which order. It also reports the progress."""
 
 import time
 from collections.abc import Iterator, Sequence

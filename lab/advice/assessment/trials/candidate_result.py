@@ -1,4 +1,4 @@
-"""Builds the result of one candidate from its runs: the row of each event, and the steps of the advice."""
+"""For `lab assess`: builds one cluster's result from its runs: what each failure did, and the recommended changes."""
 
 import os
 from collections.abc import Iterator, Sequence

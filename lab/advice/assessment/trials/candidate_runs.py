@@ -1,4 +1,7 @@
-"""The runs of one candidate. A cell is an event with one set of settings, and its runs give one row of the result."""
+"""Keeps track of the test runs of one cluster during `lab assess`.
+
+A *cell* is a failure scenario with one set of settings, and its runs give one row of the result table.
+"""
 
 import hashlib
 import math

@@ -1,4 +1,4 @@
-"""Estimates what runs need of the machine, and how long they take. No verdict depends on these figures."""
+"""Estimates the CPUs, memory and time that the runs of `lab assess` need. No verdict depends on these figures."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

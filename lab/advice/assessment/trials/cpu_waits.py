@@ -1,4 +1,7 @@
-"""Corrects a downtime that other runs have distorted. The part that waits for a CPU do not explain always counts."""
+"""For `lab assess`: corrects a downtime that parallel runs have lengthened by making its nodes wait for a CPU.
+
+The part of a downtime that such waits do not explain always counts.
+"""
 
 from collections.abc import Sequence
 from dataclasses import replace

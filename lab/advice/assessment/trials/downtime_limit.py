@@ -1,4 +1,4 @@
-"""Judges the downtimes of one run by --downtime."""
+"""Checks the downtimes of one test run against the limit of `lab assess --downtime`."""
 
 from collections.abc import Mapping
 from dataclasses import replace

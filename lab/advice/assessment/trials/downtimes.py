@@ -1,4 +1,7 @@
-"""The downtimes of an event, and the further outages of its run. One that began with no fault is not the event's."""
+"""For `lab assess`: splits a run's outages into the downtime of its failure scenario and further outages.
+
+An outage that began with no fault does not count as the scenario's.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Final

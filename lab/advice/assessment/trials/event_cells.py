@@ -1,4 +1,4 @@
-"""An event with one variant of a cluster, as a cell in the table of runs and as a plan file."""
+"""For `lab assess`: one failure scenario with one set of settings, as a test plan file and an entry in the batch."""
 
 import shlex
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Reads from the folder of a run what its rows need. This happens on the machine that has carried it out."""
+"""Reads what `lab assess` needs from the folder of a finished run, on the machine that has carried it out."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,5 +1,8 @@
-"""Tells what advice costs in latency: from the sends before the fault in the runs of events, or more exactly from short
-runs without faults, in turns with and without the advice."""
+"""Measures how much send latency the settings that `lab assess` recommends cost.
+
+An estimate comes from the sends before the fault in the failure scenarios. A more exact figure comes from short runs
+without faults, in turns with and without these settings.
+"""
 
 import hashlib
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,4 @@
-"""An advised setting in the syntax of its native file, for users whose own files the lab cannot patch."""
+"""Writes a setting that `lab assess` recommends in the broker's own syntax, for users whose files it cannot patch."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""What the lab did as an operator during an event, and which losses are due to that."""
+"""For `lab assess`: tells what the lab did as an operator, such as promoting a follower, and what that lost."""
 
 from collections.abc import Iterable, Mapping
 from typing import Final

@@ -1,4 +1,4 @@
-"""Facts about the outcome of one run: what it has lost, and how its faults went."""
+"""Small queries on one run's result for `lab assess`: how many messages it has lost, and how its faults went."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

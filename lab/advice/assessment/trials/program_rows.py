@@ -1,4 +1,7 @@
-"""Makes the programs' row of an event from the verdict of `lab try`, with the proofs that the lab's own runs need."""
+"""For `lab assess`: builds the result of one failure scenario for the user's programs from the verdict of `lab try`.
+
+It demands the same proofs as the runs with the lab's own clients.
+"""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

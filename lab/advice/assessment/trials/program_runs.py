@@ -1,4 +1,4 @@
-"""Takes a user's programs through the events of one candidate, each on a new cluster, as `lab try` does."""
+"""For `lab assess`: tests the user's own programs in each failure scenario on a new cluster, as `lab try` does."""
 
 import shlex
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The notes of a row: what a reader must know to interpret the figures of its run."""
+"""Writes the caveats that a reader needs to interpret the measurements of one failure scenario of `lab assess`."""
 
 from collections.abc import Iterator
 from typing import Final

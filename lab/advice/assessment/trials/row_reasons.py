@@ -1,4 +1,4 @@
-"""Shortens the verdict of a run to the paragraph that says why its row is not valid."""
+"""Shortens a run's verdict to the paragraph that says why a failure scenario of `lab assess` has not passed."""
 
 from collections.abc import Sequence
 from typing import Final

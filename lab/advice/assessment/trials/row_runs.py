@@ -1,5 +1,7 @@
-"""Which runs count for a row, and which one it needs next: on a shared cluster, on its own, alone on the machine, or
-for further samples of its downtime."""
+"""Decides which runs count for one failure scenario of `lab assess`, and whether it needs another.
+
+The next run may be on a shared cluster, on its own, alone on the machine, or for further samples of the downtime.
+"""
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace

@@ -1,4 +1,4 @@
-"""Makes the row of an event from the outcome of its run."""
+"""Builds one row of the table of `lab assess`, the result of a failure scenario, from the results of its runs."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

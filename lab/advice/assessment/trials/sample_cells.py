@@ -1,4 +1,4 @@
-"""The runs that take further samples of an event's downtime. Where the cluster allows it, one run takes several."""
+"""The extra runs in which `lab assess` measures a downtime again. Where possible, one run repeats the fault."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

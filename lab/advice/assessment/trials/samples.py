@@ -1,4 +1,4 @@
-"""How many samples a downtime needs before --downtime may judge it, and the row that has the longest of them."""
+"""Decides how often `lab assess --downtime` must measure a downtime before it can pass, and keeps the longest one."""
 
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Lets events that the claims promise follow each other on one cluster, which spares costly starts.
+"""Lets `lab assess` run several failures that should lose nothing on one cluster, which saves costly server starts.
 
 Such a run stands for its events only if it is valid. After any finding, each is repeated on a new cluster.
 """

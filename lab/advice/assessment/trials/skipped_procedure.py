@@ -1,4 +1,4 @@
-"""What a row says about its event without the manual's procedure."""
+"""For `lab assess`: reports what a failure scenario does if operators skip the vendor's recovery procedure."""
 
 from pathlib import Path
 from typing import cast

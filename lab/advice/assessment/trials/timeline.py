@@ -1,4 +1,4 @@
-"""When the faults, the outages and the losses of one row took place."""
+"""For `lab assess`: computes when the faults, the outages and the losses of one failure scenario took place."""
 
 from collections.abc import Iterable, Mapping
 

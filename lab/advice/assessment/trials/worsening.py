@@ -1,4 +1,4 @@
-"""Tells what got worse with the advice, and what is expected to in events that were not run with it."""
+"""Finds the failure scenarios that got worse with the settings that `lab assess` recommends, or are predicted to."""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,4 @@
-"""Says what would have avoided the consequences of a failure domain's failure. Pure.
+"""For `lab audit --prove`: suggests what would have avoided the harm when a host, disk or other part failed.
 
 Settings come from the claims of the plan that ran, with the release of the audited cluster: the advice is for the
 owner's servers, also if our own nodes stood in for them.

@@ -1,4 +1,4 @@
-"""Reads from a run what the failure of one domain cost: messages, time without sends, queues, and time to an alert."""
+"""For `lab audit --prove`: reads from a run what one failure cost: messages, downtime, queues, and time to an alert."""
 
 from dataclasses import replace
 from pathlib import Path

@@ -1,5 +1,7 @@
-"""Lists the failure domains of a cluster (each name server, broker, host, disk, line and room), and makes the plans by
-which the lab lets each of them fail. Pure."""
+"""For `lab audit --prove`: lists a cluster's failure domains, and builds a test plan that lets each of them fail.
+
+They are each name server, broker, host, disk, network link and machine room.
+"""
 
 import re
 import zlib

@@ -1,4 +1,4 @@
-"""Carries out `--save` and `--prove` for an audited cluster, and writes their files."""
+"""Carries out `lab audit --save` and `--prove` for an audited cluster, and writes their files."""
 
 import hashlib
 import shlex

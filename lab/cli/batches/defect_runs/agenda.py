@@ -1,4 +1,4 @@
-"""The runs of the defects and their controls, as the agenda of a table in which each run is a cell.
+"""Schedules the runs that try to reproduce known broker bugs, and the control runs that must not show them.
 
 In the track record, a defect's first try has timer slack, which saves most of the CPU time of idle JVMs. Slack may hide
 a race, so further tries have none, and a control has it only if the defect has shown with it.

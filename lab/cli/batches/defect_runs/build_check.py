@@ -1,4 +1,4 @@
-"""Carries out `lab defects`: chooses the defects to try on a build, runs their plans, and writes the results."""
+"""`lab defects`: chooses the known bugs to try on a broker build, runs their test plans, and writes the results."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

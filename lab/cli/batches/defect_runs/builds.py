@@ -1,4 +1,4 @@
-"""The server that `lab defects --version` names."""
+"""Resolves `lab defects --version` to the broker to test: a published release, or the user's own build."""
 
 import os
 from dataclasses import dataclass

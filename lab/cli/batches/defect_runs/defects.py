@@ -1,4 +1,4 @@
-"""The known defects of all shipped systems."""
+"""Lists the known bugs of all supported brokers, and selects them by id or broker for `lab defects`."""
 
 from collections.abc import Sequence
 from fnmatch import fnmatchcase

@@ -1,4 +1,4 @@
-"""Decides whether one run has shown a known defect, is free of it, or proves nothing."""
+"""Decides whether one test run has reproduced a known broker bug, is free of it, or proves nothing."""
 
 from collections.abc import Collection
 from typing import Final

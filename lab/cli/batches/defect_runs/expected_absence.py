@@ -1,4 +1,4 @@
-"""Judges a server build by its known defects: each is expected not to show, unless the user accepts it."""
+"""Decides whether a broker build passes `lab defects`: no known bug may show, unless the user accepts it."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""Turns the arguments of `lab run` into a plan for a batch."""
+"""Builds the test plan that reproduces a known broker bug, from the `lab run` arguments that are listed for the bug."""
 
 import contextlib
 import functools

@@ -1,4 +1,4 @@
-"""What the runs of a defect and of its control prove, and the report about all defects."""
+"""Concludes from test runs and control runs whether a known broker bug still reproduces, and reports on all bugs."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
