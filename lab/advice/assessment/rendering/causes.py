@@ -74,6 +74,8 @@ def _responsible_settings(causes: Sequence[Cause], settings: Sequence[ShownSetti
     for cause in causes:
         for key, safe_value in cause.remedy.settings.items():
             values = {setting.value for setting in settings if setting.name == key}
+            if values == {safe_value}:  # a remedy may also list what the cluster has already
+                continue
             has_one_unsafe_value = len(values) == 1 and values.isdisjoint((safe_value, UNLIMITED, ""))
             yield f"`{key}` is `{values.pop()}`" if has_one_unsafe_value else f"`{key}` is not `{safe_value}`"
 

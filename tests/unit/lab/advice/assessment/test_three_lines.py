@@ -195,6 +195,9 @@ def test_the_cause_names_the_setting_and_falls_back_to_the_verdict():
     unsynced = Cause("power-lost", "lost", 1630, settings={"sync_interval": "always"})
     assert cause_line(row_with(UNSYNCED, causes=(unsynced,)), settings).endswith("because `sync_interval` is `2m`.")
     assert cause_line(row_with(UNSYNCED, causes=(unsynced,))).endswith("`sync_interval` is not `always`.")
+    safe = next(one for one in settings if one.name != "sync_interval")
+    with_safe = replace(unsynced, settings={safe.name: safe.value} | unsynced.settings)
+    assert cause_line(row_with(UNSYNCED, causes=(with_safe,)), settings).endswith("because `sync_interval` is `2m`.")
     for cause in (replace(unsynced, messages=9), replace(unsynced, name="corrupted")):
         assert cause_line(row_with(UNSYNCED, causes=(cause,)), settings) == UNSYNCED.reason
     assert "You lose 9 messages only if you promote" in cause_line(row_with(LOSING, lost_by_promotion=9))
