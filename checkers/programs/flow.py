@@ -26,7 +26,7 @@ from checkers.programs.handling import (
 from checkers.programs.keys import keys_text, single_keys
 from checkers.programs.lost_keys import loss_notes
 from checkers.programs.observations import ConsumerStop, DeadLetters, Flow, Groups, JudgedStops, Moment, TopicReading
-from checkers.programs.outages import dead_letter_findings, outage_notes
+from checkers.programs.outages import dead_letter_findings, idle_outage_findings
 from checkers.programs.output import Consumer, RecordedProgram
 from checkers.programs.recording import Recording
 from checkers.programs.result import (
@@ -110,7 +110,7 @@ class FlowJudgement:
         self._dead_letters = [key for key in dead if key in lacking]
         self._settled_count = len(self._to_handle) + len(dead)
         self.findings += dead_letter_findings(recording.all(DeadLetters), self._dead_letters, members)
-        self.findings += outage_notes(self._faults, first_ns, self._consumers)
+        self.findings += idle_outage_findings(self._faults, first_ns, self._consumers)
         unsettled = sorted(key for key in self._producer.printed_again if recording.is_after_last_crash(first_ns[key]))
         self.findings += _reused_keys_doubts(
             self._producer, reading, self._consumers, unsettled, is_one_program=len(flow.producers) == 1

@@ -44,10 +44,10 @@ def outage_text(keys: Sequence[str]) -> str:
     return f"The consumer gave up {keys_text(keys)} during the outage of the database."
 
 
-def outage_notes(
+def idle_outage_findings(
     faults: Sequence[FaultTimes], acknowledged_ns: Mapping[str, int], consumers: Sequence[RecordedProgram]
 ) -> Iterator[ProgramFinding]:
-    """Yield a note if no outage has kept the consumers from the work on a message."""
+    """Yield a doubt if no outage has met a message, and a note if the consumers did not need their database for it."""
     outages = list(filter(is_outage, faults))
     if not (outages and consumers):
         return
@@ -57,13 +57,14 @@ def outage_notes(
     due_ns = max(map(fault_end_ns, outages)) - LATE_ANSWER_NS
     early = [key for key in met if times_ns[key] < due_ns]
     if not early:
-        reason = "no message waited for them during its outage"
+        yield doubt(
+            "no message waited for the consumers while their database was away, so that fault has tested nothing: keep "
+            "the producer sending, or let the fault last longer"
+        )
     elif all(handled_ns.get(key, float("inf")) < due_ns + LATE_ANSWER_NS // 2 for key in early):
         reason = "they went on during its outage, and so need none of the reached ports"
-    else:
-        return
-    text = f"Not tried: what the consumers do when their database fails, since {reason}."
-    yield ProgramFinding(NOT_TRIED, Severity.NOTE, text)
+        text = f"Not tried: what the consumers do when their database fails, since {reason}."
+        yield ProgramFinding(NOT_TRIED, Severity.NOTE, text)
 
 
 def dead_letter_text(queue: str, keys: Sequence[str]) -> str:

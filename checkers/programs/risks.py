@@ -70,7 +70,7 @@ def risk_findings(risks: Sequence[FaultRisk], needed: float = 1) -> list[Program
 
 
 def _gap(fault: FaultTimes, waits: Sequence[KeyWait], consumers: Sequence[str], removes: bool) -> RiskGap | None:
-    if is_outage(fault):  # `outage_notes` tells
+    if is_outage(fault):  # `idle_outage_findings` tells
         return None
     if fault.programs:
         kills_consumer = fault.spec.startswith("kill") and not set(fault.programs).isdisjoint(consumers)

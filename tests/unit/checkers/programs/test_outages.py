@@ -77,7 +77,10 @@ def test_the_dead_letters_of_one_group_excuse_no_other_group():
     assert ("unproven", "UNDECIDED") in judged(BEFORE | AFTER, DEAD, groups, consumers=("bill", "ship"))[0]
 
 
-@pytest.mark.parametrize(("outage", "reason"), [((2.8, 5.5), "they went on"), ((2.2, 2.8), "no message waited")])
-def test_an_outage_that_has_disturbed_no_work_is_named(outage, reason):
+@pytest.mark.parametrize(
+    ("outage", "finding", "reason"),
+    [((2.8, 5.5), ("not-tried", "NOTE"), "they went on"), ((2.2, 2.8), ("unproven", "UNDECIDED"), "no message waited")],
+)
+def test_an_outage_that_has_disturbed_no_work_is_named_and_without_a_message_is_no_pass(outage, finding, reason):
     findings, _ = judged({key: 1.1 + number for number, key in enumerate(KEYS)}, outage=outage)
-    assert reason in findings["not-tried", "NOTE"]
+    assert reason in findings[finding]
