@@ -36,8 +36,8 @@ from collections.abc import Callable, Mapping
 from nemesis import vocabulary
 from nemesis.effects import Effect, Need
 from nemesis.fault import Fault
+from nemesis.injectors.consumer_deployments import DEPLOY, ConsumerChange
 from nemesis.injectors.custom_injectors import Command
-from nemesis.injectors.operator_injectors import DEPLOY, ConsumerChange
 from nemesis.parsing.option_values import CatalogueError as CatalogueError
 from nemesis.parsing.option_values import awaits_election, parse_after, parse_seconds, render_nearest, unknown_word
 from nemesis.parsing.request import FaultSpec as FaultSpec

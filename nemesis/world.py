@@ -15,6 +15,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
+from nemesis.injectors.consumer_deployments import Consumers
 from nemesis.injectors.custom_injectors import Commands, TopicWatch, UserFaults
 from nemesis.injectors.disk_injectors import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
 from nemesis.injectors.disk_injectors import Arises as Arises
@@ -34,7 +35,8 @@ from nemesis.injectors.network_injectors import Network as Network
 from nemesis.injectors.network_injectors import NetworkInterfaces as NetworkInterfaces
 from nemesis.injectors.network_injectors import Pair as Pair
 from nemesis.injectors.network_injectors import PortFilter as PortFilter
-from nemesis.injectors.operator_injectors import Consumers, Restarts, TopicAdmin
+from nemesis.injectors.planned_restarts import Restarts
+from nemesis.injectors.topic_admin import TopicAdmin
 from nemesis.injectors.watching import Election as Election
 from nemesis.injectors.watching import Elections as Elections
 from nemesis.injectors.watching import Lag as Lag

@@ -14,8 +14,8 @@ from lab.batch.table.figures import Run
 from lab.batch.table.junit import JUNIT, failure_text, render_junit
 from lab.batch.table.result import BatchResult, CellResult
 from lab.errors import ExitCode, PlanError, SetupError, deferred_write_error
+from lab.plan.judge_table import expected_verdict
 from lab.plan.plan import Plan
-from lab.plan.small_tables import expected_verdict
 from lab.show import Show
 from lab.stages.results.expectation import state_of
 from lab.stages.results.outcome import Outcome

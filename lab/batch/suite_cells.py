@@ -12,8 +12,8 @@ from checkers.results.verdict import Validity
 from checkers.text.escaping import clipped
 from lab.batch.admission import Demand
 from lab.batch.origin import Origin
+from lab.plan.judge_table import LOST, VERDICTS
 from lab.plan.plan import Plan
-from lab.plan.small_tables import LOST, VERDICTS
 from lab.recording.phases import Phase
 from lab.stages.results.expectation import State, is_mostly_valid, state_of
 from lab.stages.results.formatting import count, recovery

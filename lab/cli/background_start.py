@@ -11,7 +11,7 @@ from lab.apps.control.cluster_requests import GetStatus, LocateHost
 from lab.apps.control.control_socket import ask
 from lab.apps.control.load_requests import StartLoad
 from lab.cli.background_cluster import status_text, still_running_text
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.hosts.privileges.sudo_user import lab_command, typed_command
 from lab.interrupts import sigterm_as_interrupt
 from lab.show import progress_display

@@ -7,7 +7,7 @@ from pathlib import Path
 from lab.apps.background.driven_load import drain_cluster
 from lab.apps.control.control_socket import ask, stop_cluster
 from lab.cli.background_cluster import still_running_text
-from lab.cli.run_and_judge import verdict_output
+from lab.cli.screens.verdict_output import verdict_output
 from lab.errors import ExitCode, LabBugError, LabError
 from lab.interrupts import sigterm_noted
 from lab.plan.plan import Plan

@@ -2,8 +2,10 @@
 
 from dataclasses import dataclass
 
+from lab.errors import ExitCode
 from lab.hosts.privileges.abilities import IN_HOSTS, OF_NEEDS, REQUIRED, missing
 from nemesis.effects import Need
+lazy from lab.hosts.privileges import abilities
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,3 +55,16 @@ def _lacking(feature: Feature) -> str:
     if feature.abilities != REQUIRED and IN_HOSTS.intersection(feature.abilities) and missing("netns", "hosts"):
         return "not tried, since no cluster can run; see the first line"
     return missing(*feature.abilities) or ""
+
+
+def doctor_text() -> tuple[ExitCode, str]:
+    """Carry out `lab doctor`: list the features of the lab, with what this machine lacks for them."""
+    lines = []
+    for feature, lacking in features():
+        mark = "✓" if not lacking else "–" if feature.is_optional else "✗"
+        lines.append(f"  {mark} {feature.name:<25} {feature.purpose}")
+        if lacking:
+            lines.append(f"      {lacking}")
+    if abilities.missing(*REQUIRED):
+        return ExitCode.SETUP_FAILED, "\n".join(["This machine cannot run clusters:", "", *lines])
+    return ExitCode.VALID, "\n".join(["This machine can run clusters:", "", *lines])

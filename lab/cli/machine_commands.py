@@ -4,7 +4,8 @@ import click
 
 from lab.cli.console import end, enter_namespace
 from lab.errors import ExitCode, MachineError
-lazy from lab.cli import run_and_judge
+lazy from lab.cli.doctor import doctor_text
+lazy from lab.hosts.manifest import clean_text
 lazy from lab.hosts.privileges.userns import require_linux
 
 WITHOUT_CLUSTER = """\
@@ -21,11 +22,11 @@ def doctor() -> None:
     except MachineError as error:
         end(error.exit_code, f"This machine cannot run clusters: {error}.\n\n{WITHOUT_CLUSTER}")
     enter_namespace(or_go_on=True)  # a run without root also works in a user namespace
-    code, text = run_and_judge.doctor_text()
+    code, text = doctor_text()
     end(code, text if code is ExitCode.VALID else f"{text}\n\n{WITHOUT_CLUSTER}")
 
 
 @click.command()
 def clean() -> None:
     """Remove what labs that were killed left behind: only what their manifests list."""
-    end(ExitCode.VALID, run_and_judge.clean_text())
+    end(ExitCode.VALID, clean_text())

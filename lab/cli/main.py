@@ -21,13 +21,14 @@ MODULES: Final = {
     "logs": "logs",
     "machine_commands": "doctor clean",
     "monitor": "monitor",
-    "pipeline_commands": "try ci shrink",
     "plan_commands": "new faults",
     "run_commands": "run check show report replay",
     "search": "search",
+    "shrink": "shrink",
     "stored_run_commands": "runs compare open",
     "system_commands": "try-system",
-    "suite_commands": "scenario drills suite",
+    "suite_commands": "scenario drills suite ci",
+    "try_command": "try",
 }
 """The modules of this package that have commands, with the names of their commands."""
 

@@ -43,18 +43,11 @@ lazy from lab.cli.batches.comparison_cells import cell_drafts
 lazy from lab.cli.models.check_model import CheckOptions, check_model, minimal_path
 lazy from lab.cli.models.run_models import meta_of_calls
 lazy from lab.cli.options.compared_by_plan import cuts_of_plan, varied_by_plan
-lazy from lab.cli.run_and_judge import (
-    HISTORY,
-    carry_out_checked,
-    check_history,
-    history_of,
-    parse_show_arguments,
-    show_run,
-    tables_to_replay,
-    tables_to_run,
-    verdict_output,
-)
+lazy from lab.cli.options.plan_with_options import tables_to_replay, tables_to_run
+lazy from lab.cli.rechecking import HISTORY, check_history, history_of, parse_show_arguments, report_again, show_run
+lazy from lab.cli.run_and_judge import carry_out_checked
 lazy from lab.cli.screens.newer_work import print_newer_work
+lazy from lab.cli.screens.verdict_output import verdict_output
 lazy from lab.cli.stored_rows import stored_story
 lazy from lab.recording.rundir import RunDir
 lazy from lab.show import progress_display
@@ -325,9 +318,7 @@ def show(run: str | None, check: str | None, model: str | None, check_files: tup
 @_check_files_option
 def report(folder: Path, verbose: bool, as_json: bool, model: str | None, check_files: tuple[str, ...]) -> None:
     """Judge a run again and write its report.html anew."""
-    code, text = run_and_judge.report_again(
-        folder, as_json=as_json, verbose=verbose, model=model, check_files=check_files
-    )
+    code, text = report_again(folder, as_json=as_json, verbose=verbose, model=model, check_files=check_files)
     end(code, text)
 
 

@@ -26,7 +26,8 @@ def main() -> None:
     import lab.run  # noqa: F401
     from checkers.results.verdict import Verdict
     from lab.cli.console import enter_namespace
-    from lab.cli.run_and_judge import carry_out_checked, tables_of
+    from lab.cli.options.plan_with_options import tables_of
+    from lab.cli.run_and_judge import carry_out_checked
     from lab.errors import LabError
     from lab.load.workers.worker import PR_SET_PDEATHSIG
     from lab.recording.rundir import RunDir

@@ -10,7 +10,7 @@ from checkers.facts.facts import Facts, gather
 from checkers.history.builder import load_history
 from checkers.history.event import HistoryError
 from lab.cli.console import RunPath
-from lab.cli.run_and_judge import history_of
+from lab.cli.rechecking import history_of
 from lab.errors import PlanError
 
 

@@ -1,5 +1,7 @@
-"""The commands on plans with expected verdicts: `scenario list`, `scenario run`, `drills` and `suite`."""
+"""The commands on test plans with expected verdicts: `scenario list`, `scenario run`, `drills`, `suite` and `ci`."""
 
+import os
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -8,19 +10,31 @@ import click
 
 from lab.cli.console import NearestGroup, end, enter_namespace, out_option
 from lab.cli.options.machine_refusal import offers_simulation
-from lab.cli.options.output_options import BATCH_RESULTS, DRILL_FIGURES, LAB_PAGE, SUITE_TABLE, WritingCommand
+from lab.cli.options.output_options import (
+    BATCH_RESULTS,
+    CI_SUMMARY,
+    DRILL_FIGURES,
+    JUNIT,
+    LAB_PAGE,
+    RUN_REPORT,
+    SUITE_TABLE,
+    WritingCommand,
+)
 from lab.cli.options.preparation import downloads_allowed, prepared_by
-from lab.cli.options.run_options import simulated_option
+from lab.cli.options.run_options import simulated_option, times_option
 from lab.errors import ExitCode
 from lab.interrupts import sigterm_as_interrupt
-from nodes.output_files import Output
+from nodes.output_files import Output, refuse_overwriting
+lazy from lab.batch.ci import run_ci
 lazy from lab.batch.drills.catalogue import drills_named
 lazy from lab.batch.drills.figures import PUBLISHED, read_columns
 lazy from lab.batch.drills.rendering import render_list
 lazy from lab.cli.batches.scenario_catalogue import list_text, read_scenarios, select_cells
 lazy from lab.cli.batches.shipped_suites import SuiteRequest, possible_plans, run_suite
-lazy from lab.cli.run_and_judge import carry_out, json_text, plan_of, planted
+lazy from lab.cli.options.plan_with_options import plan_of
+lazy from lab.cli.run_and_judge import carry_out
 lazy from lab.cli.screens.result_screen import result_text
+lazy from lab.cli.screens.verdict_output import json_text, planted
 lazy from lab.show import progress_display
 lazy from lab.stages.checking.options import RunOptions
 lazy from lab.stages.results.expectation import exit_code_of, state_of
@@ -145,3 +159,67 @@ def suite(**asked: Any) -> None:
     with sigterm_as_interrupt():
         code, text = run_suite(SuiteRequest(**asked))
     end(code, text)
+
+
+def _check_plans(plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], **asked: Any) -> None:
+    for file in plans:
+        plan_of(file, RunOptions(version=version, settings=settings, simulated=asked["simulated"]))
+
+
+def _fetch_version(
+    plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], offline: bool, **_: Any
+) -> None:
+    """Download the release that the options of `lab ci` name, if they name one."""
+    if version == "":  # an unset variable of a pipeline must not test the plan's release in place of the build
+        raise click.BadParameter("it is empty; write a release or a path", param_hint="--version")
+    options = RunOptions(version=version, settings=settings)
+    if options.version and not offline:
+        with downloads_allowed():
+            for file in plans:
+                fetch_missing(plan_of(file, options))
+
+
+def _ci_files(asked: Mapping[str, Any]) -> list[Output]:
+    return [Output("--to", asked["to"] / "junit.xml", JUNIT), Output("--to", asked["to"] / "summary.md", CI_SUMMARY)]
+
+
+@click.command(cls=WritingCommand, implied=_ci_files)
+@click.argument("plans", nargs=-1, required=True, type=click.Path(path_type=Path))
+@click.option("--version", help="The system's release, or the path of your own build, for all plans.")
+@click.option(
+    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting in all plans; repeatable."
+)
+@times_option
+@click.option(
+    "--to",
+    type=click.Path(path_type=Path),
+    default=Path("lab-ci"),
+    show_default=True,
+    help="Folder for junit.xml, summary.md and the reports.",
+)
+@simulated_option
+@out_option
+@offers_simulation(_check_plans)
+@prepared_by(_fetch_version)
+def ci(
+    plans: tuple[Path, ...],
+    version: str | None,
+    settings: tuple[str, ...],
+    times: int,
+    to: Path,
+    simulated: bool,
+    out: Path,
+) -> None:
+    """Run plans as tests of a pipeline: JUnit XML, a summary in Markdown, annotations on GitHub.
+
+    A plan passes if all runs have the verdict in its judge.expect (valid by default); unknown never passes. If that key
+    names a finding, such as lost, one run must have it, as for `lab scenario` and `lab suite`.
+    """
+    options = RunOptions(version=version, settings=settings, simulated=simulated)
+    read = [(file, plan_of(file, options)) for file in plans]
+    names = sorted({plan.name for _, plan in read})
+    refuse_overwriting([Output("--to", to / "reports" / f"{name}.html", RUN_REPORT) for name in names])
+    if not all(plan.simulated for _, plan in read):
+        enter_namespace()
+    with sigterm_as_interrupt():
+        end(*run_ci(read, times, out, to, progress_display(), sys.stdout, os.environ))

@@ -8,7 +8,7 @@ import click
 from lab.cli.console import end, enter_namespace, out_option
 from lab.errors import ExitCode
 from lab.plan.system_names import SHIPPED_SYSTEMS, is_system
-lazy from lab.cli.run_and_judge import tables_of
+lazy from lab.cli.options.plan_with_options import tables_of
 lazy from lab.cli.system_trial import WrongMethodError, has_idle_consumer, try_contract
 lazy from lab.show import progress_display
 lazy from lab.stages.checking.checked_plan import check_tables

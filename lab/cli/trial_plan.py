@@ -33,7 +33,7 @@ from lab.apps.fault_steps.timers import time_limit_for
 from lab.apps.program_faults.fault_names import FURTHER_FAILOVER
 from lab.apps.programs.plan_demands import unjudged_demand_lines
 from lab.apps.programs.untried import Obstruction, StatusPlan, TrialScope
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.errors import PlanError
 from lab.plan.duration import Duration
 from lab.plan.fault_pace import least_count

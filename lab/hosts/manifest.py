@@ -270,3 +270,14 @@ def _write(path: Path, value: object) -> None:
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
+
+
+def clean_text() -> str:
+    """Carry out `lab clean`: remove leftovers of labs that ended, and list them."""
+    lines = []
+    for cleaned in clean():
+        if cleaned.alive:
+            lines.append(f"{cleaned.manifest}: its lab still runs, so nothing was removed")
+        lines += [f"removed {thing}" for thing in cleaned.removed]
+        lines += [f"kept {thing}" for thing in cleaned.kept]
+    return "\n".join(lines) or "nothing was left behind"

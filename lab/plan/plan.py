@@ -16,10 +16,12 @@ from msgspec import Meta, Struct
 from msgspec.structs import replace
 
 from lab.plan.aging_table import Aging
+from lab.plan.drain_table import Drain as Drain
 from lab.plan.duration import Duration
 from lab.plan.fault_tables import FaultStep as FaultStep
 from lab.plan.fault_tables import Nemesis as Nemesis
 from lab.plan.fault_tables import changes_consumers, waits_for_cluster
+from lab.plan.judge_table import Judge as Judge
 from lab.plan.key_doc import Setting, key_doc
 from lab.plan.load_table import AS_JAVA as AS_JAVA
 from lab.plan.load_table import GRPC as GRPC
@@ -31,14 +33,12 @@ from lab.plan.load_table import PINNED as PINNED
 from lab.plan.load_table import POP as POP
 from lab.plan.load_table import Load as Load
 from lab.plan.load_table import Small
+from lab.plan.monitor_table import OWN_MONITOR as OWN_MONITOR
+from lab.plan.monitor_table import Monitor as Monitor
 from lab.plan.node_values import NodeValues
-from lab.plan.small_tables import FARTHEST as FARTHEST
-from lab.plan.small_tables import OWN_MONITOR as OWN_MONITOR
-from lab.plan.small_tables import Drain as Drain
-from lab.plan.small_tables import Judge as Judge
-from lab.plan.small_tables import Monitor as Monitor
-from lab.plan.small_tables import Simulation as Simulation
-from lab.plan.small_tables import Sites
+from lab.plan.simulation_table import Simulation as Simulation
+from lab.plan.sites_table import FARTHEST as FARTHEST
+from lab.plan.sites_table import Sites
 from lab.plan.system_names import OWN_NODES, is_compose_file, is_system_file, names_text
 from lab.plan.system_names import SHIPPED_SYSTEMS as SHIPPED_SYSTEMS
 

@@ -30,7 +30,7 @@ lazy from lab.systems.interface.node_plans import plans_of_nodes
 lazy from lab.systems.system_files.calls.workload import FileWorkload
 lazy from lab.systems.system_files.system_file import SystemFile
 lazy from nemesis.catalogue import FaultSpec
-lazy from nemesis.injectors.operator_injectors import Change
+lazy from nemesis.injectors.planned_restarts import Change
 
 if TYPE_CHECKING:
     from lab.plan.duration import Duration

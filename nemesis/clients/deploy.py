@@ -7,7 +7,7 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
-from nemesis.injectors.operator_injectors import (
+from nemesis.injectors.consumer_deployments import (
     CHANGE_S,
     DEPLOY,
     ConsumerChange,

@@ -7,7 +7,7 @@ from functools import partial
 from nemesis.effects import Effect, Effects
 from nemesis.fault import Fault
 from nemesis.injectors.custom_injectors import Command
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 from nemesis.parsing.option_values import CatalogueError, parse_yes_no, unknown_word
 from nemesis.targets import THAT_NODE, WORDS
 from nemesis.vocabulary import declared_kind, effects_of

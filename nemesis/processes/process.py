@@ -4,7 +4,7 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError
-from nemesis.injectors.operator_injectors import Restarts
+from nemesis.injectors.planned_restarts import Restarts
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.parsing.option_values import CatalogueError, render_nearest
 from nemesis.parsing.request import FaultSpec, Request

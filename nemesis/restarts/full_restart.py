@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from nemesis.fault import Record, Verified
-from nemesis.injectors.operator_injectors import Restarts
+from nemesis.injectors.planned_restarts import Restarts
 from nemesis.restarts.roll import Roll, RollStoppedError, Step, stage_of
 from nemesis.world import RoleReport, World
 

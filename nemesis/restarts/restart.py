@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from nemesis.fault import Done, Proof
-from nemesis.injectors.operator_injectors import Change, Handover, Reported, Restarts
+from nemesis.injectors.planned_restarts import Change, Handover, Reported, Restarts
 from nemesis.processes.process import await_port
 from nemesis.world import GracefulTermination, InjectorError, NodeState, PortState, World
 

@@ -22,7 +22,7 @@ from nemesis.fault import (
     UnsupportedError,
     Verified,
 )
-from nemesis.injectors.operator_injectors import Change, Restarts
+from nemesis.injectors.planned_restarts import Change, Restarts
 from nemesis.restarts.restart import Replacement, Restart
 from nemesis.targets import BROKER_ROLES, resolve
 from nemesis.waiting import roles_for

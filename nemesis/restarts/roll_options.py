@@ -7,7 +7,7 @@ from functools import partial
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.parsing.option_values import CatalogueError, parse_seconds, render_nearest
 from nemesis.parsing.request import FaultSpec, Request

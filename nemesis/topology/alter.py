@@ -7,7 +7,7 @@ from typing import Final
 
 from nemesis.effects import Effect, Effects
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
-from nemesis.injectors.operator_injectors import ALTER, TopicAdmin, TopicChange, TopicRequest
+from nemesis.injectors.topic_admin import ALTER, TopicAdmin, TopicChange, TopicRequest
 from nemesis.interference import InterferenceWatch
 from nemesis.kind import Kind
 from nemesis.parsing.option_values import unknown_word

@@ -10,8 +10,8 @@ import subprocess
 import sys
 from types import SimpleNamespace
 
+from lab.systems.kafka.java_command import java
 from lab.systems.kafka.servers import CLUSTER_ID
-from lab.systems.kafka.setting_names import java
 from lab.systems.rabbitmq.server import environment
 from lab.systems.rocketmq.apache import release
 from lab.systems.rocketmq.apache.jvm_programs import java_program

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.recording.rundir import RunDir
 from lab.stages.checking.checked_plan import check_tables
 from lab.stages.checking.options import RunOptions

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.stages.checking.options import RunOptions
 from lab.systems.system_files.templates import first_system_file
 from tests.live.judged import lab

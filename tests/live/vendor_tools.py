@@ -7,7 +7,7 @@ import pytest
 
 from lab.errors import SetupError
 from lab.systems.downloads.downloading import run_tool
-from lab.systems.kafka.setting_names import jvm
+from lab.systems.kafka.java_command import jvm
 from lab.systems.rabbitmq.server import COOKIE
 from lab.systems.rocketmq.apache import release
 from lab.systems.rocketmq.apache.jvm_programs import java_program

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from lab.advice.assessment.conclusions.verdict import VerdictReason, headline_facts
 from lab.advice.assessment.result import Goal
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 from tests.model.comparison import wrong_losses, wrong_unhandled, wrong_verdict
 from tests.model.downtime import TOLERANCE_S, longest_consumer_outage_s, longest_outage_s
 from tests.model.scenario import DROP, KEEPS_TAIL, SKIP

@@ -9,7 +9,7 @@ from functools import cache
 
 from lab.stages.checking.simulation import UNMET_NEEDS
 from nemesis.effects import Effect, Need
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 from nemesis.restarts.restart import EPHEMERAL_STEP
 from nemesis.vocabulary import all_kinds, effects_of
 

@@ -12,7 +12,7 @@ from checkers.facts.older_programs import PROGRAM_HANDLING
 from checkers.judging.judgement import judge
 from lab.apps.programs.plan_demands import unjudged_demand_lines
 from lab.cli.main import main
-from lab.plan.small_tables import Judge
+from lab.plan.judge_table import Judge
 from lab.stages.checking.options import RunOptions, apply_options
 from tests.batch_results import markdown_text
 from tests.model.judging_commands import ROWS, Case, recorded_case

@@ -8,7 +8,7 @@ import pytest
 from checkers.api import Budget
 from checkers.checks.order.calls import judged_calls
 from checkers.judging.judgement import judge
-from lab.cli.run_and_judge import report_again
+from lab.cli.rechecking import report_again
 from lab.cli.run_commands import check_any
 from lab.errors import ExitCode
 from lab.recording.merge import merge_again

@@ -16,7 +16,7 @@ from lab.batch.repeatable_plans import repeatable_plan
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
 from lab.stages.results.outcome import read_outcome
 from lab.stages.results.trusted_code import code_in_files
-from nemesis.injectors.operator_injectors import ConsumerChange
+from nemesis.injectors.consumer_deployments import ConsumerChange
 from tests.model.answer import answer_about
 from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import COPY, DROP, NO_START, UNREADABLE, Defect, Fault, scenario_of

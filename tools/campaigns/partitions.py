@@ -23,7 +23,7 @@ from lab.batch.table import figures
 from lab.batch.table.data import linearizable_word
 from lab.batch.table.layout import what_happened
 from lab.batch.table.result import CellResult
-from lab.cli.run_and_judge import report_again
+from lab.cli.rechecking import report_again
 from lab.interpreter import python_command
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import Outcome, read_outcome

@@ -17,7 +17,7 @@ import msgspec
 
 from checkers.text.tables import render_columns
 from lab.batch.process import run_once
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import ExitCode
 from lab.plan.duration import Duration
 from lab.plan.plan import Drain, FaultStep, Nemesis, Plan

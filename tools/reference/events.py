@@ -6,7 +6,7 @@ from lab.advice.events.catalogue import CATALOGUE, EVENTS, Family
 from lab.advice.events.consumer_absence import CONSUMER_AWAY
 from lab.advice.events.event import Event
 from lab.advice.events.row_evidence import EvidenceKind
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 from tools.reference.source_code import value_meanings
 from tools.reference.table import Table, code
 

@@ -22,7 +22,7 @@ from lab.advice.events.event import Victim
 from lab.advice.events.row_evidence import Evidence
 from lab.advice.findings.finding import Finding
 from lab.advice.findings.forecast import Forecast
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 
 VALID: Final = "valid"
 INVALID: Final = "invalid"

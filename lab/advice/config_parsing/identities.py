@@ -11,7 +11,6 @@ from typing import Final, NamedTuple
 
 from lab.advice.config_parsing.candidate_files import may_be_configuration
 from lab.advice.config_parsing.file_reading import NODES_MAX, Reading
-from lab.advice.config_parsing.mentions import LOOPBACK
 from lab.advice.grouping import grouped
 from lab.plan.settings.formats.entries import Entry, Part
 from lab.plan.settings.formats.text_files import Place, TextFile
@@ -31,26 +30,9 @@ class RepeatedId(NamedTuple):
     places: tuple[Place, ...]
 
 
-class Address(NamedTuple):
-    """Where a node listens, or where it looks for another. An empty host stands for all interfaces."""
-
-    host: str
-    port: str
-
-    @property
-    def is_loopback(self) -> bool:
-        """Whether it reaches only the machine that uses it."""
-        return is_loopback(self.host)
-
-
 def is_literal(value: str) -> bool:
     """Return whether a value is no placeholder that something fills in later."""
     return PLACEHOLDER.search(value) is None
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether a host's name or address reaches only the machine that uses it."""
-    return re.fullmatch(rf"{LOOPBACK}|\[?::1\]?", host) is not None
 
 
 def place_of(entry: Entry) -> Place:

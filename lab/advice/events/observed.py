@@ -19,7 +19,7 @@ from checkers.results.older_verdicts import handover_in
 from checkers.results.risk import RiskGap
 from checkers.results.summary import Interval, RecoveryState
 from lab.stages.results.outcome import Outcome
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 
 NO_OUTAGE: Final = (None, RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)
 """Values of a fault's ``rto.state`` in verdict.json."""

@@ -23,7 +23,7 @@ from nemesis.catalogue import FaultSpec
 from nemesis.clients.disconnect import NO_PORTS
 from nemesis.effects import Effect, Need
 from nemesis.fault import FaultError
-from nemesis.injectors.operator_injectors import Duty
+from nemesis.injectors.consumer_deployments import Duty
 from nemesis.preconditions import NoClientProcessError, TargetDownError, check_preconditions
 from nemesis.world import NodeState, World
 

@@ -1,8 +1,8 @@
-"""Handles the requests that CLI commands and tests send to a background cluster, and resets it between two tests."""
+"""Handles the requests that CLI commands and tests send to a cluster that runs in the background."""
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
@@ -10,11 +10,13 @@ from typing import Any, Final
 
 import msgspec
 
-from checkers.programs.observations import GroupState, Membership
+from checkers.programs.observations import GroupState
 from lab.apps.background.cluster_queries import describe_host, describe_nodes, find_node
+from lab.apps.background.cluster_reset import ClusterReset
 from lab.apps.background.driven_commands import DrivenCommands
 from lab.apps.background.driven_run import DrivenRun
 from lab.apps.background.fault_refusals import FaultRefusals
+from lab.apps.background.group_memberships import memberships_of
 from lab.apps.background.known_topics import KnownTopics
 from lab.apps.background.stored_topics import is_unknown, other_topics, send_message, store_doubts
 from lab.apps.control.cluster_requests import ClusterStatus, FindNode, GetStatus, LocateHost, StopCluster, Stopping
@@ -68,8 +70,6 @@ from lab.apps.control.topic_requests import (
 from lab.apps.program_faults.fault_play import PlayFaults, PlayState, ReportToPlay
 from lab.apps.program_faults.played_faults import PlayedFaults
 from lab.apps.programs.hosted_programs import HostedPrograms
-from lab.apps.programs.message_keys import place_of
-from lab.apps.programs.topic_copy import messages_of
 from lab.errors import PlanError
 from lab.load.workers.pool import WorkerPool
 from lab.stages.faults.fault_scheduler import FaultScheduler
@@ -77,10 +77,9 @@ from lab.stages.observing.status_polling import StatusPoller
 from lab.stages.tested_cluster.masters import Masters
 from lab.stages.tested_cluster.testcluster import TestCluster
 from lab.systems.interface.contract import TopicUnreadError
-from lab.systems.interface.programs import Habit, ProgramGuide
+from lab.systems.interface.programs import ProgramGuide
 from nemesis.effects import Effect
 from nemesis.vocabulary import effects_of
-from nemesis.world import InjectorError, NodeState
 
 Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
 """By the type of a request, the function that takes it and returns its answer, or None for `Done`."""
@@ -345,92 +344,6 @@ class RequestHandlers:
         injection = await self.run.faults.inject_made(fault)
         injection.killed = list(fault.killed)
         return injection
-
-
-# --- Empties a running background cluster between two tests, through its system's ability ``emptying``.
-
-LED_S: Final = 10.0
-"""How long a group may take to have a leader again. A short stall of the machine is enough to start an election."""
-
-
-class ClusterReset:
-    """Runs in the background process. Its methods raise InjectorError with the reason why new nodes are needed."""
-
-    def __init__(self, cluster: TestCluster, masters: Masters) -> None:
-        self._cluster = cluster
-        self._masters = masters
-        self._is_remembered = False
-
-    async def remember(self) -> None:
-        """Let the system note what its newly started cluster has."""
-        if emptying := self._cluster.system.abilities.emptying:
-            await emptying.remember(await self._leaders())
-            self._is_remembered = True
-
-    async def empty(self, created: Collection[str], topics: Collection[str]) -> None:
-        """Delete what was added since the start and the ``created`` topics of the lab, and create ``topics`` again."""
-        cluster = self._cluster
-        emptying = self._cluster.system.abilities.emptying
-        if emptying is None or not self._is_remembered:
-            raise InjectorError("the system cannot delete its topics")
-        if cluster.roles.unused_groups:
-            raise InjectorError("a group of brokers must stay without the topic")
-        for node in cluster.topology.nodes:
-            if cluster.supervisor.state(node) not in (NodeState.RUNNING, NodeState.ABSENT):  # a spare is absent
-                raise InjectorError(f"{node} does not run")
-        await emptying.delete_topics(await self._leaders(), created)
-        await self._masters.create_topics(topics)
-        await self._leaders()
-
-    async def _leaders(self) -> list[str]:
-        """Wait until every group serves, and return their leaders."""
-        clock = self._cluster.clock
-        deadline = clock.monotonic() + LED_S
-        while True:
-            leaders, reasons = await self._masters.leaders()
-            if not reasons:
-                return list(dict.fromkeys(leaders))
-            if clock.monotonic() >= deadline:
-                raise InjectorError("; ".join(reasons))
-            await asyncio.sleep(self._cluster.system.declaration.poll_s)
-
-
-# --- Finds, in the background process, the consumer groups that programs have joined, and what they subscribe to.
-
-
-def memberships_of(joins: Collection[tuple[str, Habit]], topic: str, read: TopicRead) -> tuple[Membership, ...]:
-    """Return one membership for each program and group. ``joins`` are the programs' behaviours of that kind on the
-    topic, and ``read`` has the messages to which their filters are applied. Without those, no group is known."""
-    if read.why:
-        return ()
-    messages = messages_of(topic, read.messages)
-    by_member: dict[tuple[str, str], list[Habit]] = {}
-    broadcasting = {
-        (program, behaviour.text) for program, behaviour in joins if behaviour.is_broadcast
-    }  # a pull does not say so
-    for program, behaviour in _own_joins(joins):
-        group = f"{behaviour.text} ({program})" if (program, behaviour.text) in broadcasting else behaviour.text
-        by_member.setdefault((program, group), []).append(behaviour)
-    memberships = []
-    for (program, group), behaviours in by_member.items():
-        filters = {behaviour.selects for behaviour in behaviours if behaviour.selects}
-        selected = (one for one in messages if any(selects(one.keys, one.properties) for selects in filters))
-        takes_all = any(behaviour.selects is None for behaviour in behaviours)
-        memberships.append(Membership(program, group, None if takes_all else tuple(map(place_of, selected))))
-    return tuple(memberships)
-
-
-def _own_joins(joins: Collection[tuple[str, Habit]]) -> list[tuple[str, Habit]]:
-    """Return the joins without the groups that a program has only declared for others. If nobody reads any group that
-    it knows, those are its own: it cannot be the standby of another program."""
-    read_groups = {behaviour.text for _, behaviour in joins if not behaviour.is_only_declared}
-    served = {program for program, behaviour in joins if behaviour.text in read_groups}
-    return [
-        (program, behaviour) for program, behaviour in joins if not (behaviour.is_only_declared and program in served)
-    ]
-
-
-# --- Asks the brokers, in the background process, for the messages that consumer groups have not acknowledged.
 
 
 async def _pending_answer(cluster: TestCluster, topic: str) -> PendingGroups:

@@ -12,7 +12,7 @@ from msgspec.structs import asdict
 
 from checkers.declarations.bounds import PLAN_BOUNDS
 from checkers.declarations.check_names import code_of, name_of
-from lab.plan.small_tables import Judge
+from lab.plan.judge_table import Judge
 
 NOT_APPLICABLE: Final = {
     **dict.fromkeys(

@@ -30,7 +30,7 @@ from lab.stages.checking.remedied import with_changes
 from lab.stages.checking.slow_consumers import backlog_load
 from lab.systems.registry import driver_of
 from nemesis.catalogue import kind_of
-from nemesis.injectors.operator_injectors import DEPLOY
+from nemesis.injectors.consumer_deployments import DEPLOY
 from nemesis.targets import CONSUMER
 
 Tables = Mapping[str, Any]

@@ -14,7 +14,7 @@ from lab.batch.suite_cells import INVALID, VALID
 from lab.batch.table.figures import DOWNTIME, MEDIAN, P99, Figure, range_text
 from lab.batch.table.layout import is_same_key
 from lab.batch.table.result import BatchResult, CellResult, Standing, whole_range
-from lab.plan.small_tables import LOST
+from lab.plan.judge_table import LOST
 from lab.stages.results.expectation import unmet_text
 from lab.stages.results.outcome import Outcome
 

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 from checkers.text.escaping import visible
 from lab.batch.table.result import BatchResult, CellResult
-from lab.plan.small_tables import expectation_text
+from lab.plan.judge_table import expectation_text
 from lab.stages.results.expectation import State, is_expected, unmet_text
 from lab.stages.results.footnotes import Footnotes, footnotes_of
 

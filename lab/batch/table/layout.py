@@ -27,7 +27,7 @@ from lab.batch.table.figures import (
     range_text,
 )
 from lab.batch.table.result import UNKNOWN, BatchResult, CellResult
-from lab.plan.small_tables import expectation_text
+from lab.plan.judge_table import expectation_text
 from lab.stages.results.expectation import State
 from lab.stages.results.formatting import NOTHING
 

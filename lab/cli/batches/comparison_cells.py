@@ -21,7 +21,7 @@ from lab.batch.comparison.combinations import (
 from lab.batch.comparison.fitting import Draft, fitted
 from lab.batch.comparison.stored_results import StoredCell, StoredResults
 from lab.cli.options.compared_by_plan import varied_by_plan
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.errors import LabError, PlanError, SetupError
 from lab.plan.mistakes import Mistake, refusal
 from lab.plan.plan import Plan

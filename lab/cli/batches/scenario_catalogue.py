@@ -7,12 +7,12 @@ from typing import Final
 import msgspec
 
 from lab.batch.suite_cells import INVALID, Cell, cell_of_plan
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import PlanError
+from lab.plan.judge_table import expected_finding
 from lab.plan.plan import PINNED, ROCKETMQ, Plan
 from lab.plan.planfile import nearest
 from lab.plan.shipped_plans import SHIPPED
-from lab.plan.small_tables import expected_finding
 from lab.stages.checking.options import RunOptions
 
 CATALOGUE: Final = SHIPPED / "scenarios" / "catalogue.toml"

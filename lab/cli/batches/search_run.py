@@ -20,7 +20,7 @@ from lab.batch.result_file import ResultFile
 from lab.batch.seed_search import CRASHED, FAILURES, SeedSearch, SimulatedResult, render_counts
 from lab.batch.simulated_runs import executor_without_files, with_listed_faults
 from lab.batch.smaller_plans import render_faults, render_size
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.errors import ExitCode, PlanError, deferred_write_error
 from lab.plan.duration import Duration
 from lab.plan.mistakes import OPTIONS, ParsedToml

@@ -17,7 +17,8 @@ from lab.batch.suite_cells import VALID, Cell, cell_of_plan
 from lab.batch.table.documents import render_markdown, render_screen, write_documents
 from lab.batch.table.result import BatchResult, CellResult
 from lab.cli.batches.scenario_catalogue import read_scenarios, select_cells
-from lab.cli.run_and_judge import carry_out, plan_of
+from lab.cli.options.plan_with_options import plan_of
+from lab.cli.run_and_judge import carry_out
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan.plan import Plan
 from lab.plan.system_names import ENTRIES, system_named

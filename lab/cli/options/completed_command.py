@@ -13,7 +13,7 @@ from lab.errors import LabError, PlanError
 lazy from checkers.explanation.run_changes import with_option
 lazy from checkers.text.passwords import masked_command
 lazy from lab.cli.batches.comparison_cells import cell_drafts
-lazy from lab.cli.run_and_judge import tables_of
+lazy from lab.cli.options.plan_with_options import tables_of
 lazy from lab.hosts.privileges.sudo_user import pasteable_command, sudo_user
 lazy from lab.plan.fault_tables import spec_of
 lazy from lab.plan.needed_options import options_for_fault, options_for_workload

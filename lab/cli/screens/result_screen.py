@@ -24,7 +24,7 @@ from lab.cli.screens.log_quotations import crash_lines, logs_command, quotation_
 from lab.cli.screens.output_device import NAME_COLUMNS, Screen, cut
 from lab.cli.screens.result_faults import fault_lines
 from lab.cli.screens.result_rows import Rows, limiting_rows, measured_rows
-from lab.plan.small_tables import expectation_text
+from lab.plan.judge_table import expectation_text
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import decode_outcome
 from lab.stages.results.stored_verdict import summary_of

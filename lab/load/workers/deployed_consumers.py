@@ -10,14 +10,14 @@ from lab.plan.load_routes import routes_of
 from lab.plan.plan import Load
 from lab.plan.schedules.threads import Kind, Thread, Threads
 from lab.plan.workload_catalogue import DISJOINT
-from nemesis.injectors.operator_injectors import CHANGE_S, Duty, Member, Presence
+from nemesis.injectors.consumer_deployments import CHANGE_S, Duty, Member, Presence
 from nemesis.world import InjectorError, NodeState
 
 _POLL_S: Final = 0.05
 
 
 class WorkerConsumers:
-    """Implements `nemesis.injectors.operator_injectors.Consumers`."""
+    """Implements `nemesis.injectors.consumer_deployments.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
         """Track the wanted state of each consumer thread, so that a plan can start, stop or refilter consumers."""

@@ -3,10 +3,10 @@
 from dataclasses import dataclass, field
 
 from lab.load.workloads.client_process import Sentinel
+from lab.load.workloads.final_read_types import FinalReads, Unread
 from lab.load.workloads.outcomes import Guarantee, Refusals
-from lab.load.workloads.recorded_calls import FinalReads, Unread
 from lab.plan.topology import Queue
-from nemesis.injectors.operator_injectors import Presence
+from nemesis.injectors.consumer_deployments import Presence
 
 
 @dataclass(frozen=True, slots=True)

@@ -56,8 +56,8 @@ from lab.load.workers.messages import (
 from lab.load.workloads.client_process import ClientProcess, Membership, ReadProgress, Tally, WorkerContext
 from lab.load.workloads.clients import ClientsFactory, Clocks, ConsumerWork, Host
 from lab.load.workloads.draining import drain_queues, place_sentinel
+from lab.load.workloads.final_read_types import FinalReads
 from lab.load.workloads.load_clock import LoadClock
-from lab.load.workloads.recorded_calls import FinalReads
 from lab.plan.load_routes import routes_of
 from lab.plan.plan import Plan
 from lab.plan.schedules.operations import schedule_end_ns
@@ -68,7 +68,7 @@ from lab.recording.journal import Journal
 from lab.recording.rundir import RunDir
 from nemesis.catalogue import parse
 from nemesis.effects import Effect
-from nemesis.injectors.operator_injectors import Presence
+from nemesis.injectors.consumer_deployments import Presence
 
 PR_SET_PDEATHSIG: Final = 1
 PROGRESS_S: Final = 0.25

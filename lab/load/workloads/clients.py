@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from lab.load.workloads.client_process import ClientProcess, WorkerContext
+from lab.load.workloads.final_read_types import FinalReads, Unread
 from lab.load.workloads.load_clock import LoadClock
 from lab.load.workloads.log_workload import log_loop
 from lab.load.workloads.reading import read_loop
-from lab.load.workloads.recorded_calls import FinalReads, Unread
 from lab.load.workloads.sending import send_late, send_loop
 from lab.plan.schedules.operations import Op, log_schedule, send_schedule
 from lab.plan.schedules.threads import Kind, Thread

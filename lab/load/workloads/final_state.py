@@ -18,7 +18,8 @@ from checkers.linearizability.formats import transactions
 from checkers.linearizability.formats.keys import KEYED_MODELS, QUEUES
 from checkers.linearizability.formats.lab_calls import name_in_model
 from lab.load.workloads.api import Operation
-from lab.load.workloads.recorded_calls import KEEP, EndedCall, FinalReads, QueueDrain, ended_calls, key_pattern
+from lab.load.workloads.final_read_types import FinalReads, QueueDrain
+from lab.load.workloads.recorded_calls import KEEP, EndedCall, ended_calls, key_pattern
 
 
 def needed_reads(journals: Iterable[Path], model: ModelTraits, run: str) -> FinalReads:

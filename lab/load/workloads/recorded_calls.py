@@ -1,4 +1,4 @@
-"""Reads back the recorded calls of a workload such as a register or a lock, and has the types of its final reads.
+"""Reads back the recorded calls of a workload such as a register or a lock, and names the keys that a run writes.
 
 The calls come from the client processes' event logs, also from those of processes that a fault has killed.
 """
@@ -18,37 +18,6 @@ REJECTED: Final = "REJECTED"
 KEEP: Final = "keep"
 
 
-@dataclass(frozen=True, slots=True)
-class QueueDrain:
-    """Repeat the ``operation`` until its queue is empty. A correct queue has so many items at least and at most."""
-
-    operation: Operation
-    at_least: int
-    at_most: int
-    may_have_expired: bool = False  # it is a kept key, and the checks judge a rejection
-
-
-@dataclass(frozen=True, slots=True)
-class FinalReads:
-    """Rule D6 without messages: read the final state through the brokers but the ``excluded``; answer `Unread`."""
-
-    operations: tuple[Operation, ...]  # they change nothing
-    round: int = 0
-    deadline_ns: int = 0
-    excluded: tuple[str, ...] = ()
-    queues: tuple[QueueDrain, ...] = ()
-    own_keys: tuple[str | int | None, ...] = ()  # for the workload's final_operations()
-    process_keys: tuple[str, ...] = ()  # for the first steps of its operations()
-    first_node: str = ""  # the one that has served the last change
-    kept_reads: tuple[Operation, ...] = ()  # of kept keys that may expire; the checks judge their failures
-    control_calls: tuple[Operation, ...] = ()  # each is made once; see `lab.load.workloads.control_key`
-
-    @property
-    def count(self) -> int:
-        """How many keys are read."""
-        return sum(map(len, (self.operations, self.kept_reads, self.queues, self.own_keys, self.process_keys)))
-
-
 @dataclass(slots=True)
 class EndedCall:
     """A recorded call with the time of its invocation. Its ``outcome`` is "ok", "fail" or "info"."""
@@ -61,14 +30,6 @@ class EndedCall:
     outcome: str = "info"
     result: Any = None
     is_rejected: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Unread:
-    """How many of the final reads no broker has answered, and the last error."""
-
-    count: int = 0
-    error: str = ""
 
 
 class _Call(msgspec.Struct):

@@ -15,7 +15,7 @@ from checkers.text.formatting import listed
 from lab.plan.plan import AS_IT_WAS, COPIED, EMPTY, RECONFIGURE, SAME, SWITCH, ClusterTable, Plan
 from nemesis.catalogue import effects_of, kind_of
 from nemesis.effects import Effect
-from nemesis.injectors.operator_injectors import ALTER, TopicChange
+from nemesis.injectors.topic_admin import ALTER, TopicChange
 
 ROUND: Final = 11
 """The operations take turns in rounds of so many seeds. It is a prime above the number of kinds of faults that take

@@ -9,7 +9,7 @@ from lab.plan.plan import Plan
 from lab.plan.schedules.admin_operations import is_operation
 from lab.plan.schedules.crash_episodes import has_only_crashes
 from lab.plan.schedules.randomness import random_stream
-from nemesis.injectors.operator_injectors import DEPLOY, ConsumerChange
+from nemesis.injectors.consumer_deployments import DEPLOY, ConsumerChange
 from nemesis.targets import BUSY_CONSUMER
 
 CONSUMER_FAULTS: Final = (

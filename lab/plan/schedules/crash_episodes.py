@@ -19,7 +19,7 @@ from lab.plan.schedules.target_choice import Aim, FaultWord, Step
 from lab.plan.schedules.tolerated_faults import Envelope, Reach
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect, Need
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 from nemesis.timing.file_moments import FILE, NEW, ON_EMPTY_FILE, FileCall, FileMoment
 
 PREFERRED_CALLS: Final = (

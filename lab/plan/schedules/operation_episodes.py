@@ -18,7 +18,7 @@ from lab.plan.schedules.search_plans import log_uniform
 from lab.plan.schedules.target_choice import Aim, FaultWord, Step
 from lab.plan.schedules.tolerated_faults import Envelope
 from lab.plan.schedules.topic_changes import TopicChangeEpisodes
-from nemesis.injectors.operator_injectors import ALTER
+from nemesis.injectors.topic_admin import ALTER
 
 TAIL_TIMEOUTS: Final = 4
 """A leader is cut off for so many of the clients' timeouts, in each of which every client leaves it one more send."""

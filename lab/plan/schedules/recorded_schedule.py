@@ -13,7 +13,8 @@ from lab.plan.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plan.schedules.admin_operations import is_operation
 from lab.plan.schedules.target_choice import AimedFault
 from nemesis.fault import Record
-from nemesis.injectors.operator_injectors import ALTER, DEPLOY
+from nemesis.injectors.consumer_deployments import DEPLOY
+from nemesis.injectors.topic_admin import ALTER
 from nemesis.targets import RESTARTED, THAT_NODE
 from nemesis.timing.file_moments import FILE, NEW, pattern_for
 

@@ -14,7 +14,7 @@ from lab.plan.schedules.search_plans import log_uniform
 from lab.plan.schedules.target_choice import Aim, FaultWord, Step
 from lab.plan.schedules.tolerated_faults import Envelope, Reach
 from nemesis.catalogue import kind_of
-from nemesis.injectors.operator_injectors import ALTER, TopicChange
+from nemesis.injectors.topic_admin import ALTER, TopicChange
 
 CHANGED_SHARE: Final = 0.35  # of the episodes, once the run has had each change
 DURING_SHARE: Final = 0.25  # of the changes; the others precede their episode

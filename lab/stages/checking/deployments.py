@@ -13,7 +13,7 @@ from lab.plan.workload_catalogue import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from lab.systems.registry import driver_of
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.effects import Effect, Need
-from nemesis.injectors.operator_injectors import ConsumerChange, Deployment
+from nemesis.injectors.consumer_deployments import ConsumerChange, Deployment
 from nemesis.timing.moments import AtMoment
 from nemesis.vocabulary import effects_of
 lazy from nemesis.clients.deploy import Deploy

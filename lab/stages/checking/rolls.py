@@ -15,7 +15,7 @@ from lab.plan.settings.restart_hazards import hazards_between
 from lab.plan.settings.sentences import shadowed_sentences
 from lab.systems.interface.changes import changes_of, rolled_plans
 from lab.systems.registry import driver_of
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 
 
 def roll_mistakes(plan: Plan) -> Iterator[Mistake]:

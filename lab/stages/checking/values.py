@@ -12,10 +12,10 @@ from lab.plan.client_behaviour import (
 )
 from lab.plan.duration import Duration
 from lab.plan.fault_pace import slots_of
+from lab.plan.judge_table import LOST, VERDICTS
 from lab.plan.mistakes import SYSTEM, Mistake
 from lab.plan.plan import NOISE, PLAN_NAME, Load, Plan
 from lab.plan.plan_keys import plan_keys
-from lab.plan.small_tables import LOST, VERDICTS
 from lab.plan.synonyms import nearest
 from lab.plan.system_names import ENTRIES, is_system
 from lab.plan.user_files import check_files

@@ -23,7 +23,7 @@ from lab.load.workers.messages import (
 )
 from lab.load.workers.pool import WorkerPool
 from lab.load.workloads.client_process import Sentinel
-from lab.load.workloads.recorded_calls import FinalReads, Unread
+from lab.load.workloads.final_read_types import FinalReads, Unread
 from lab.plan.plan import GRPC, Plan
 from lab.plan.topology import Queue
 from lab.stages.waits import Waits

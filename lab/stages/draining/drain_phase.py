@@ -17,7 +17,7 @@ from checkers.text.formatting import many
 from lab.errors import SetupError
 from lab.load.workers.messages import JournalSize, ReportJournalSize
 from lab.load.workers.pool import WorkerPool
-from lab.load.workloads.recorded_calls import FinalReads
+from lab.load.workloads.final_read_types import FinalReads
 from lab.plan.plan import Drain as Bounds
 from lab.plan.plan import Plan
 from lab.plan.topology import Queue

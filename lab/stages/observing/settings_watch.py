@@ -14,7 +14,7 @@ from lab.systems import driver_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 from nemesis.world import InjectorError, NodeState
 
 

@@ -26,7 +26,7 @@ from lab.stages.tested_cluster.roles import Roles
 from lab.systems import driver_of
 from lab.systems.interface.contract import Changes, Features, System, Views
 from nemesis.effects import Need
-from nemesis.injectors.operator_injectors import Change, Reported
+from nemesis.injectors.planned_restarts import Change, Reported
 from nemesis.vocabulary import kinds_with
 from nemesis.world import InjectorError, NodeState, PortState
 lazy from lab.stages.operations.members import Members

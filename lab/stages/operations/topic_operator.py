@@ -9,7 +9,7 @@ from checkers.text.formatting import plural
 from lab.stages.tested_cluster.roles import Roles
 from lab.systems.interface.contract import TopicChanges, Views
 from nemesis.fault import MissedError
-from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
+from nemesis.injectors.topic_admin import TopicChange, TopicRequest
 from nemesis.world import InjectorError
 lazy from lab.stages.tested_cluster.running_cluster import RunningCluster
 
@@ -20,7 +20,7 @@ _ABSENT: Final = 0
 
 
 class TopicOperator:
-    """Implements `nemesis.injectors.operator_injectors.TopicAdmin`. Every request has a new value or a new topic, so
+    """Implements `nemesis.injectors.topic_admin.TopicAdmin`. Every request has a new value or a new topic, so
     that it changes something whatever became of earlier ones."""
 
     def __init__(self, cluster: RunningCluster, roles: Roles, calls: TopicChanges) -> None:

@@ -8,7 +8,7 @@ from checkers.results.figure_names import NAMES_OF_LOSSES, PLANTED_FLAW, UNKNOWN
 from checkers.results.summary import Cause
 from checkers.text.formatting import joined
 from lab.errors import ExitCode
-from lab.plan.small_tables import LOST, VERDICTS
+from lab.plan.judge_table import LOST, VERDICTS
 from lab.stages.results.outcome import SURVIVAL, Outcome
 
 

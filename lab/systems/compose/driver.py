@@ -27,7 +27,7 @@ lazy from lab.systems.driver import Survey
 lazy from lab.systems.interface.changes import changes_of
 lazy from lab.systems.interface.contract import System
 lazy from lab.systems.system_files.calls.plan_checks import with_default_workload
-lazy from nemesis.injectors.operator_injectors import Change
+lazy from nemesis.injectors.planned_restarts import Change
 
 COMPOSE_FAULTS: Final = (
     {"kind": "kill:leader", "at": "5s", "for": "8s"},

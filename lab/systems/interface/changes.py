@@ -13,7 +13,7 @@ from lab.plan.settings.resolved import Resolved
 from lab.systems.interface.plan_settings import setting_tables
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 
 
 def changes_of(plan: Plan) -> Iterator[tuple[Place, Change]]:

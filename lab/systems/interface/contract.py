@@ -26,7 +26,8 @@ from lab.plan.topology import Group, Queue
 from lab.systems.interface.extents import Extent as Extent
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.interface.words import Words
-from nemesis.injectors.operator_injectors import Change, Reported, TopicRequest
+from nemesis.injectors.planned_restarts import Change, Reported
+from nemesis.injectors.topic_admin import TopicRequest
 from nemesis.world import Elections, ProofTimeouts
 
 if TYPE_CHECKING:

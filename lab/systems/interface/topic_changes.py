@@ -7,7 +7,7 @@ further replicas would weaken it, as for a single Kafka replica with `acks=1`.
 
 from collections.abc import Mapping
 
-from nemesis.injectors.operator_injectors import ALTER, TopicChange
+from nemesis.injectors.topic_admin import ALTER, TopicChange
 from nemesis.vocabulary import declared_kind, kind_of, target_of
 
 

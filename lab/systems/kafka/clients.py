@@ -13,8 +13,8 @@ from lab.plan.workload_catalogue import workload_named
 from lab.systems.kafka.delivery_errors import delivery_exception
 from lab.systems.kafka.java.clients import JavaProducer
 from lab.systems.kafka.java.process import java_command
+from lab.systems.kafka.java_command import jvm
 from lab.systems.kafka.protocol import PORTS, log_ends
-from lab.systems.kafka.setting_names import jvm
 from lab.systems.kafka.settings import DECLARED, JAVA, is_on
 from lab.systems.system_files.api import Delivery, NeverComplete, Node, Settings, Stored
 from lab.systems.system_files.error_kinds import raise_for_batch

@@ -16,7 +16,7 @@ from lab.systems.kafka.settings import COMBINED, CONTROLLER, KRAFT, POLL_RECORDS
 from lab.systems.system_files.driver import ShippedDriver
 lazy from lab.plan.plan import Plan
 lazy from lab.systems.interface.program_settings import programs_in_settings
-lazy from lab.systems.kafka.setting_names import class_archive
+lazy from lab.systems.kafka.java_command import class_archive
 
 
 class Kafka(ShippedDriver):

@@ -3,6 +3,7 @@
 import re
 import time
 from collections.abc import Mapping
+from decimal import Decimal
 from typing import Final
 
 from lab.plan.settings.declared import Scope
@@ -19,7 +20,6 @@ from lab.systems.kafka.protocol import (
     node_id,
 )
 from lab.systems.kafka.servers import server_properties
-from lab.systems.kafka.setting_names import parsed
 from lab.systems.kafka.settings import BROKER, DECLARED, FEATURES, MIN_IN_SYNC, REPLICAS, ZOOKEEPER, number
 from lab.systems.kafka.topics import topic_config
 from lab.systems.kafka.zookeeper import ensemble_settings
@@ -122,3 +122,11 @@ def zookeeper_version(node: Node) -> str:
 
 def _log(node: Node) -> str:
     return (node.folder / "stderr").read_text(errors="replace")
+
+
+def parsed(value: str) -> object:
+    """Return a value in a form in which 1 equals 1.0, and "a, b" equals "a,b"."""
+    try:
+        return Decimal(value)
+    except ArithmeticError:
+        return [part.strip() for part in value.split(",")]

@@ -9,8 +9,8 @@ from typing import Final
 from lab.plan.node_values import first_with_same_id, number_of
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.resolved import Resolved
+from lab.systems.kafka.java_command import class_archive, java
 from lab.systems.kafka.protocol import API_VERSIONS, FIRST_IDS, PORTS, node_id, request
-from lab.systems.kafka.setting_names import class_archive, java
 from lab.systems.kafka.settings import (
     BROKER,
     COMBINED,

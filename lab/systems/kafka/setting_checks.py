@@ -9,8 +9,9 @@ from lab.plan.settings.resolved import Resolved
 from lab.systems.kafka.clients import client_settings, load_settings
 from lab.systems.kafka.java import settings as java_settings
 from lab.systems.kafka.java.process import java_command
+from lab.systems.kafka.java_command import jvm
 from lab.systems.kafka.servers import chosen_features, server_properties
-from lab.systems.kafka.setting_names import USUAL_OF_CLIENT, documented_names, jvm, with_hint
+from lab.systems.kafka.setting_names import USUAL_OF_CLIENT, documented_names, with_hint
 from lab.systems.kafka.settings import (
     COMBINED,
     DECLARED,

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from lab.plan.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
-from lab.systems.kafka import programs, reassignment, topics, zookeeper
+from lab.systems.kafka import client_traffic, programs, reassignment, topics, zookeeper
 from lab.systems.kafka.clients import Client as Client
 from lab.systems.kafka.clients import Member, client_settings, fixed_options, java_client, load_features, options
 from lab.systems.kafka.features import FINALIZED, METADATA_VERSION, feature_levels, raise_all_features
@@ -31,7 +31,7 @@ from lab.systems.kafka.transactions import Transactor
 from lab.systems.kafka.voters import voters_of
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 SMALL_SEGMENT_BYTES = 1 << 20  # the least that Kafka 4 accepts
 FREQUENT_ROLLS = {"log.roll.ms": "3000"}  # small messages fill no segment, nor do the groups' offsets
@@ -96,7 +96,7 @@ class System:
         return replace(guide, tools=tools(nodes[0].version))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
-        return programs.habits(sent, has_followers=settings.roles["broker"] > 1)
+        return client_traffic.habits(sent, has_followers=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> list[Status]:
         return topics.status(node, topic)

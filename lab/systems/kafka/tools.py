@@ -7,7 +7,7 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.systems.kafka.download import TOOLS_FOLDER
-from lab.systems.kafka.setting_names import jvm
+from lab.systems.kafka.java_command import jvm
 from lab.systems.servers import server_folder
 
 MAIN_CLASSES: Final = {

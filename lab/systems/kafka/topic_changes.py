@@ -18,7 +18,7 @@ from lab.systems.kafka.log_limits import limits_of
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, configs, metadata
 from lab.systems.kafka.settings import DECLARED
 from lab.systems.system_files.api import Node, Settings
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 LIMIT: Final = "retention.ms"
 REQUEST_S: Final = 8

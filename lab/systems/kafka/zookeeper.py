@@ -5,7 +5,7 @@ import socket
 import struct
 from typing import Final
 
-from lab.systems.kafka.setting_names import class_archive, java
+from lab.systems.kafka.java_command import class_archive, java
 from lab.systems.kafka.settings import DECLARED, ENSEMBLE_SETTINGS, ZOOKEEPER
 from lab.systems.system_files.api import Node, Program
 

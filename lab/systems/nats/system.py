@@ -16,7 +16,7 @@ import nats.errors
 from lab.interpreter import python_command
 from lab.plan.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
 from lab.systems.interface.programs import Habit, ProgramGuide
-from lab.systems.nats import members, programs
+from lab.systems.nats import client_traffic, members, programs
 from lab.systems.nats.clients import Client, Consumer, join_group, open_client, subject_of
 from lab.systems.nats.connections import CLIENT_PORT, connect, fixed_options, monitoring, request
 from lab.systems.nats.options import checked_values, stream_config
@@ -39,7 +39,7 @@ from lab.systems.system_files.api import (
     Words,
 )
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 
@@ -122,7 +122,7 @@ class System:
         return replace(guide, tools={"nats-request": python_command("lab.systems.nats.request_tool")})
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
-        return programs.habits(sent, received, settings.topic, has_subjects="topic.subjects" in settings)
+        return client_traffic.habits(sent, received, settings.topic, has_subjects="topic.subjects" in settings)
 
     def status(self, node: Node, topic: str) -> Status:
         return status_of(node, topic)

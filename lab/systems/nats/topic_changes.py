@@ -8,7 +8,7 @@ from lab.systems.nats.connections import monitoring, request, stream_in
 from lab.systems.nats.settings import DECLARED, REPLICAS_MAX
 from lab.systems.nats.units import api_value
 from lab.systems.system_files.api import Node
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 LIMIT: Final = "max_msgs"
 FIELDS: Final = {TopicChange.LIMIT: LIMIT, TopicChange.REPLICAS: "num_replicas"}

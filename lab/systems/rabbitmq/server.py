@@ -1,12 +1,10 @@
-"""Writes a RabbitMQ node's files, environment and commands; also checks keys against its schema and reads its log."""
+"""Writes a RabbitMQ node's files, environment and commands, and tells from its log whether Raft has stopped."""
 
 import os
 import re
-from collections.abc import Iterable, Mapping
-from fnmatch import fnmatchcase
+from collections.abc import Mapping
 from pathlib import Path
 
-from checkers.text.formatting import spelling_hint
 from lab.errors import SetupError
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import Node
@@ -78,25 +76,6 @@ def tools(node: Node) -> dict[str, list[str]]:
     variables["RABBITMQ_CTL_ERL_ARGS"] = f"{ERLANG_FLAGS} -dist_listen false"  # so it needs no epmd on its own host
     start = ["env", *(f"{name}={value}" for name, value in variables.items())]
     return {name: [*start, str(libraries / "rabbitmq/sbin" / name)] for name in TOOLS}
-
-
-def schema_keys(libraries: Path) -> list[str]:
-    """Return the keys that the server's schema of rabbitmq.conf has; none if there is no schema."""
-    schemas = libraries.glob("rabbitmq/plugins/rabbit-*/priv/schema/rabbit.schema")
-    return [key for path in schemas for key in re.findall(r'(?m)^\s*\{mapping,\s*"([^"]+)"', path.read_text("utf-8"))]
-
-
-def is_in_schema(key: str, known: Iterable[str]) -> bool:
-    """Return whether a key is among `schema_keys`, in which a word with a dollar sign stands for any."""
-    return any(fnmatchcase(key, re.sub(r"\$\w+", "*", name)) for name in known)
-
-
-def check_keys(keys: Iterable[str], libraries: Path) -> None:
-    """Raise ValueError for a key that the server's schema of rabbitmq.conf does not have."""
-    known = schema_keys(libraries)
-    for key in keys:
-        if known and not is_in_schema(key, known):
-            raise ValueError(f"rabbitmq.conf has no setting {key!r}{spelling_hint(key, known)}")
 
 
 def has_stopped_raft(node: Node) -> bool:

@@ -20,6 +20,8 @@ from lab.plan.settings.resolved import Resolved
 from lab.systems.interface.programs import Habit, ProgramGuide
 from lab.systems.rabbitmq import (
     checks,
+    client_traffic,
+    conf_schema,
     empty_node,
     erlang,
     members,
@@ -44,7 +46,7 @@ from lab.systems.rabbitmq.topic_changes import LIMIT, limit_expression, offered_
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import Node, NoSuchTopic, Pending, Program, Promise, Role, Settings, Status, Words
 from lab.systems.system_files.consumer_promises import inheritable
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 EVALUATE_S = 5.0
 RETURN_LOOKS = 50  # how often replica() asks whether an earlier reader has given its messages back
@@ -77,7 +79,7 @@ class System:
         libraries = server_folder("rabbitmq", node.version) / "lib"
         values = self.values(node.settings)
         configuration = values.table(Scope.SERVER, node.role)
-        server.check_keys(configuration, libraries)
+        conf_schema.check_keys(configuration, libraries)
         server.write_files(node, configuration)
         operator = [split_cluster.command(node.address, COOKIE)] if stays_split_after(values) else []
         joins_sides = mirrors.is_mirrored(values) and not operator
@@ -177,7 +179,7 @@ class System:
         return replace(programs.guide([self.url(node) for node in nodes], changed), tools=server.tools(nodes[0]))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
-        return programs.habits(sent, received, is_classic=not is_quorum(self.values(settings)))
+        return client_traffic.habits(sent, received, is_classic=not is_quorum(self.values(settings)))
 
     def status(self, node: Node, topic: str) -> Status:
         if server.has_stopped_raft(node):

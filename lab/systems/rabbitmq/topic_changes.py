@@ -14,7 +14,7 @@ from lab.plan.settings.resolved import Resolved
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq.policies import OPERATOR_POLICY, highest, is_number, is_quorum
 from lab.systems.rabbitmq.queue_setup import SET_POLICIES
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 LIMIT: Final = "max-length"
 LIMIT_POLICY: Final = "brokerlab-limit"

@@ -12,7 +12,7 @@ from lab.systems.registry import driver_of
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.setting_values import resolved
-from nemesis.injectors.operator_injectors import Change, Reported
+from nemesis.injectors.planned_restarts import Change, Reported
 lazy from lab.systems.rocketmq.node_calls import RocketMQNodes
 
 

@@ -38,6 +38,7 @@ from lab.systems.rocketmq.consumer_group_state import ConsumerGroupState
 from lab.systems.rocketmq.description import description, group_value, weakest_group_value
 from lab.systems.rocketmq.dump import ReplicaLogs
 from lab.systems.rocketmq.elections import ElectionFeed
+from lab.systems.rocketmq.group_removal import RocketMQGroups
 from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.rocketmq.node_plans import plans_of_groups
 from lab.systems.rocketmq.plan_checks.faults import refused_changes
@@ -46,7 +47,8 @@ from lab.systems.rocketmq.promotion import SlavePromotion
 from lab.systems.rocketmq.send_ok import flush_of, send_ok_guarantee
 from lab.systems.rocketmq.setting_values import resolved, values_of
 from lab.systems.rocketmq.startup import set_up
-from lab.systems.rocketmq.topics import RocketMQGroups, RocketMQTopicChanges, Topics
+from lab.systems.rocketmq.topic_changes import RocketMQTopicChanges
+from lab.systems.rocketmq.topics import Topics
 from lab.systems.rocketmq.views import view_of
 lazy from lab.systems.rocketmq.apache.controller_mode import RocketMQWithControllers
 lazy from lab.systems.rocketmq.apache.dledger_groups import RocketMQWithDLedger

@@ -1,23 +1,17 @@
-"""RocketMQ's admin calls for topics: reading, listing, changing and deleting them, and taking a group out of service.
-
-The topics of users' applications are read, listed and deleted with RocketMQ's client on a client host.
-"""
+"""Reads, lists and deletes the RocketMQ topics of users' applications, with RocketMQ's client on a client host."""
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Awaitable, Collection, Iterable, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import fields
 from typing import Final
 
 from lab.infrastructure import Hosts
-from lab.plan.plan import Plan
 from lab.plan.topology import Queue, Topology
-from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError, View
+from lab.systems.interface.contract import StoredMessage, TopicUnknownError, TopicUnreadError
 from lab.systems.interface.extents import Extent
 from lab.systems.rocketmq.node_calls import CLUSTER, RocketMQNodes
-from lab.systems.rocketmq.plan_checks.faults import RETENTION
-from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
-from nemesis.world import ABSENT, READ_ONLY, WRITABLE, InjectorError
+from nemesis.world import InjectorError
 from nodes.client.admin import AdminClient
 from nodes.client.client import Client
 from nodes.client.config import ClientConfig
@@ -25,7 +19,6 @@ from nodes.client.messages import Message
 from nodes.client.pull_consumer import PullConsumer
 from nodes.client.queues import MessageQueue
 from nodes.client.results import CommandFailed
-from nodes.client.routes import PERM_WRITE
 from nodes.remoting.codes import ResponseCode
 from nodes.topic_names import system_topics
 lazy from lab.systems.interface.pending import PendingMessages
@@ -147,102 +140,3 @@ async def read_queue(consumer: PullConsumer, queue: MessageQueue, start: int = 0
 def _stored(message: Message) -> StoredMessage:
     details = {name: getattr(message, name) for name in DETAILS}
     return StoredMessage(message.broker_name, message.queue_offset, message.body, message.keys, details)
-
-
-# --- Changes topics in use, as mqadmin's updateTopic, deleteTopic and updateBrokerConfig do.
-
-HARMLESS_HOURS: Final = 720
-
-
-class RocketMQTopicChanges:
-    """Implements `TopicChanges`. A topic has no limit of its own, so the retention of all its brokers is changed. The
-    other changes go to the masters and are read back from them, since slaves may copy topics only once a minute."""
-
-    limit = (RETENTION, HARMLESS_HOURS)
-
-    def __init__(self, topology: Topology, nodes: RocketMQNodes) -> None:
-        self._topology = topology
-        self._nodes = nodes
-
-    async def send(self, request: TopicRequest, leaders: Sequence[str], brokers: Sequence[str]) -> None:
-        """Send a change of a topic to the nodes that must get it: a limit to all brokers, anything else to the masters.
-
-        A deletion goes to the name servers, too. Raises InjectorError.
-        """
-        nodes = self._nodes
-        topic = request.topic
-        if request.change is TopicChange.LIMIT:
-            await _await_all(nodes.change_settings(node, {RETENTION: str(request.value)}) for node in brokers)
-        elif request.change is TopicChange.DELETE_TOPIC:
-            await _await_all(nodes.delete_topic(node, topic) for node in leaders)
-            await _await_all(nodes.delete_topic(node, topic) for node in self._topology.namesrvs)
-        elif request.change is TopicChange.CREATE_GROUP:
-            await _await_all(self._create_group(node, topic) for node in leaders)
-        elif request.change is TopicChange.DELETE_GROUP:
-            await _await_all(nodes.delete_group(node, topic) for node in leaders)
-        else:  # a new topic has one queue, which is also the value of its request
-            await _await_all(nodes.update_topic(node, topic, request.value) for node in leaders)
-
-    async def _create_group(self, node: str, group: str) -> None:
-        if failure := await self._nodes.create_group(node, group):
-            raise InjectorError(failure)
-
-    async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return a broker's current value of what the request changes: the retention in hours, the number of queues, or
-        1 if the topic exists and 0 if not.
-
-        It is None for a slave, unless the retention is asked for, since slaves copy topics late.
-        """
-        if request.change is TopicChange.LIMIT:
-            hours = (await self._nodes.reported_settings(node)).get(RETENTION, "")
-            return int(hours) if hours.isdecimal() else 0
-        if (status := await self._nodes.status(node)) is None:
-            raise InjectorError(f"{node} does not answer")
-        if not status.master:
-            return None
-        if request.change.is_of_group:
-            return int(await self._nodes.has_group(node, request.topic))
-        queues = await self._nodes.queue_count(node, request.topic)
-        return queues if request.change is TopicChange.PARTITIONS else min(queues, 1)
-
-
-async def _await_all(calls: Iterable[Awaitable[None]]) -> None:
-    """Await all calls at once, and then raise the first error, so that a silent node keeps no other from its call."""
-    for result in await asyncio.gather(*calls, return_exceptions=True):
-        if isinstance(result, BaseException):
-            raise result
-
-
-# --- The admin calls with which an operator takes a group of RocketMQ's brokers out of service.
-
-
-class RocketMQGroups:
-    """Implements `lab.systems.interface.contract.GroupCalls`."""
-
-    def __init__(self, plan: Plan, nodes: RocketMQNodes) -> None:
-        self._load = plan.load
-        self._nodes = nodes
-
-    async def access(self, namesrv: str, group: str) -> str | None:
-        """See `GroupCalls`."""
-        if (permissions := await self._nodes.permissions(namesrv, self._load.topic)) is None:
-            return None
-        return ABSENT if group not in permissions else WRITABLE if permissions[group] & PERM_WRITE else READ_ONLY
-
-    async def refuse_writes(self, namesrv: str, group: str) -> None:
-        """See `GroupCalls`. The brokers go on accepting sends, so producers with old routes get no errors."""
-        await self._nodes.wipe_write_permission(namesrv, group)
-
-    async def counts(self, leader: View) -> tuple[int, int]:
-        """See `GroupCalls`."""
-        load = self._load
-        stored = 0
-        waiting = 0
-        for number in range(load.queues):
-            end = int(leader.detail.queues.get(f"{load.topic}@{number}", {}).get("max", 0))
-            committed = (
-                await self._nodes.committed(leader.node, load.group, load.topic, number) if load.consumes else end
-            )
-            stored = stored + end
-            waiting = waiting + max(0, end - (committed or 0))
-        return stored, waiting

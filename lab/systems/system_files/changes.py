@@ -17,7 +17,7 @@ from lab.plan.settings.sentences import difference_sentence
 from lab.plan.topology import Topology
 from lab.systems.system_files.node_calls import NodeCalls
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.injectors.operator_injectors import Change, Reported
+from nemesis.injectors.planned_restarts import Change, Reported
 from nemesis.world import InjectorError
 
 ASK_S: Final = 20.0

@@ -50,7 +50,7 @@ lazy from lab.systems.system_files.plan_checks import (
 )
 lazy from lab.systems.system_files.programs import change_refusal, program_words
 lazy from lab.systems.system_files.system_file import digest_of, path_of, source_of, system_file_of
-lazy from nemesis.injectors.operator_injectors import Change
+lazy from nemesis.injectors.planned_restarts import Change
 
 
 class SystemFileDriver(Driver):

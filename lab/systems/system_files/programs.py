@@ -24,7 +24,7 @@ from lab.systems.system_files.system_file import SystemFile
 from lab.systems.system_files.topic_changes import refused_changes
 from lab.systems.system_files.whole_numbers import with_plain_numbers
 from nemesis.effects import Effect, Need
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 from nemesis.vocabulary import kinds_with
 lazy from lab.hosts.clocks.host_clocks import is_go_program, static_program
 

@@ -9,7 +9,7 @@ from lab.systems.interface.topic_changes import refused_steps
 from lab.systems.system_files.claims import elected_successor
 from lab.systems.system_files.failure_texts import short
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
-from nemesis.injectors.operator_injectors import TopicChange, TopicRequest
+from nemesis.injectors.topic_admin import TopicChange, TopicRequest
 from nemesis.world import InjectorError
 
 METHODS: Final = ("topic_changes", "alter_topic", "topic_value")

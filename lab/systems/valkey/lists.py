@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from lab.systems.system_files.api import Delivery
+from lab.systems.valkey.client_traffic import REMOVALS_FROM_LISTS, REMOVALS_FROM_SORTED_SETS
 from lab.systems.valkey.connections import evicted_keys, keys_of_type
-from lab.systems.valkey.programs import REMOVALS_FROM_LISTS, REMOVALS_FROM_SORTED_SETS
 
 BLOCK_MAX_S: Final = 0.5  # the socket has a timeout
 RECOVERY_INTERVAL_S: Final = 1.0

@@ -5,9 +5,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from lab.systems.system_files.api import Pending
+from lab.systems.valkey.client_traffic import MOVES, POPS_OF_LISTS, REMOVALS_FROM_SORTED_SETS
 from lab.systems.valkey.connections import PAGE, keys_of_type
 from lab.systems.valkey.lists import first_called
-from lab.systems.valkey.programs import MOVES, POPS_OF_LISTS, REMOVALS_FROM_SORTED_SETS
 
 HELD_MAX: Final = 100_000
 """The most pending entries of a group that are listed. With more, the answer has no ranges."""

@@ -30,7 +30,7 @@ from lab.systems.system_files.api import (
 )
 from lab.systems.system_files.consumer_promises import inheritable
 from lab.systems.system_files.kept_connections import kept
-from lab.systems.valkey import programs
+from lab.systems.valkey import client_traffic, programs
 from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.clients import Client, Consumer, ListClient, messages
 from lab.systems.valkey.connections import (
@@ -58,7 +58,7 @@ from lab.systems.valkey.promise import election_s, promise_of
 from lab.systems.valkey.read_back import reported_settings
 from lab.systems.valkey.servers import node_program, tools, why_unsupported
 from lab.systems.valkey.settings import BLMOVE, BRPOP, DECLARED, RECEIVE, uses_list
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 
 __all__ = ["Client", "Consumer", "System"]
 
@@ -176,7 +176,7 @@ class System:
         return replace(guide, tools=tools(nodes[0].version))
 
     def habits(self, settings: Settings, sent: bytes, received: bytes) -> Iterator[Habit]:
-        return programs.habits(sent, has_replicas=settings.roles["broker"] > 1)
+        return client_traffic.habits(sent, has_replicas=settings.roles["broker"] > 1)
 
     def status(self, node: Node, topic: str) -> Status:
         replication, held = self.server_state(node, topic)

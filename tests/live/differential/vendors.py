@@ -9,7 +9,7 @@ import subprocess
 import urllib.request
 from pathlib import Path
 
-from lab.systems.kafka.setting_names import jvm
+from lab.systems.kafka.java_command import jvm
 from lab.systems.servers import server_folder
 from tests.interop.conftest import release_or_skip
 from tests.servers import server_or_skip

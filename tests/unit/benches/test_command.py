@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from benches.__main__ import BENCHES, main
 from benches.bench import Bench
 from benches.support.figures import Figure
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 
 ROOT = Path(__file__).resolve().parents[3]
 

@@ -5,7 +5,7 @@ import subprocess
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.stages.checking.checked_plan import resolve
 from lab.stages.checking.options import RunOptions
 from lab.version import COMMIT_FILE, ROOT, UNKNOWN, VERSION, commit

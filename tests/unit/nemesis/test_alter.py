@@ -9,7 +9,7 @@ from nemesis.active_faults import ZONES
 from nemesis.catalogue import CatalogueError, effects_of, parse
 from nemesis.effects import Effect
 from nemesis.fault import UNKNOWN_OUTCOME, FaultRun, Verified
-from nemesis.injectors.operator_injectors import TopicRequest
+from nemesis.injectors.topic_admin import TopicRequest
 from nemesis.world import InjectorError, NodeState
 from tests.unit.nemesis.fake_world import FakeWorld
 

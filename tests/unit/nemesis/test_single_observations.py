@@ -9,7 +9,7 @@ import pytest
 
 from nemesis.catalogue import parse
 from nemesis.fault import FaultError, FaultRun, Verified
-from nemesis.injectors.operator_injectors import Change, Reported
+from nemesis.injectors.planned_restarts import Change, Reported
 from nemesis.network.hold import ALL_CUT, NOT_ABANDONED
 from nemesis.restarts.restart import Restart
 from nemesis.world import (

@@ -14,7 +14,7 @@ from checkers.results.fault_row import FaultRow
 from checkers.results.verdict import Verdict
 from lab.batch.origin import Origin, OriginMeter
 from lab.batch.process import run
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import LabError
 from lab.recording.rundir import RunDir
 from lab.stages.results.outcome import NOT_RUN

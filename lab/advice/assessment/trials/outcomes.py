@@ -10,7 +10,7 @@ from lab.advice.events.observed import ObservedFault, observed_in
 from lab.advice.findings.forecast import Failure
 from lab.apps.fault_steps.faults import OPERATOR
 from lab.stages.results.outcome import Outcome
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 
 NEARLY_ALL: Final = 0.9
 Faults = Mapping[str, ObservedFault]

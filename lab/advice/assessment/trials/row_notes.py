@@ -21,7 +21,7 @@ from lab.advice.assessment.trials.outcomes import (
 from lab.advice.events.event import Event, Victim
 from lab.advice.events.observed import Observed, ObservedFault
 from lab.stages.results.outcome import Outcome
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 
 _BOUND_IGNORED: Final = (
     "The plan's bound never_handled lets `lab run` pass with this loss. An assessment counts every loss, unless "

@@ -8,7 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from checkers.text.formatting import many
-from lab.advice.config_parsing.identities import Address, is_literal, place_of
+from lab.advice.config_parsing.identities import is_literal, place_of
+from lab.advice.config_parsing.node_addresses import Address
 from lab.advice.findings.setup_mistakes import MistakeKind, SetupMistake, damage_of_missing
 from lab.plan.settings.formats.entries import Part
 from lab.plan.settings.formats.text_files import Place

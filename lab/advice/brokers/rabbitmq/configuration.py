@@ -23,8 +23,8 @@ from lab.errors import SetupError
 from lab.plan.settings.deployment import Fact
 from lab.plan.settings.formats.text_files import TextFile
 from lab.systems.interface.versions import release_for
+from lab.systems.rabbitmq.conf_schema import is_in_schema, schema_keys
 from lab.systems.rabbitmq.mirrors import HA_MODE
-from lab.systems.rabbitmq.server import is_in_schema, schema_keys
 from lab.systems.servers import server_folder
 
 USUAL_NODES: Final = 3

@@ -17,7 +17,8 @@ from lab.advice.brokers.valkey.stated_nodes import (
     places_of,
 )
 from lab.advice.config_parsing.file_reading import Reading
-from lab.advice.config_parsing.identities import files_used_unchanged, ids_of, is_literal, is_loopback, of_each_node
+from lab.advice.config_parsing.identities import files_used_unchanged, ids_of, is_literal, of_each_node
+from lab.advice.config_parsing.node_addresses import is_loopback
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.plan.settings.deployment import BROKER
 from lab.plan.settings.formats.entries import Part

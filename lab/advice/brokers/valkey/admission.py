@@ -29,11 +29,11 @@ from lab.advice.config_parsing.identities import (
     id_text,
     ids_of,
     is_literal,
-    is_loopback,
     numbered,
     of_each_node,
     repeated_ids,
 )
+from lab.advice.config_parsing.node_addresses import is_loopback
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.node_values import ID

@@ -11,7 +11,8 @@ from typing import Final
 from checkers.text.formatting import many
 from lab.advice.brokers.valkey.stated_nodes import StatedNodes, damage_without_sentinels, places_of
 from lab.advice.config_parsing.file_reading import Reading
-from lab.advice.config_parsing.identities import files_used_unchanged, is_literal, is_loopback, of_each_node
+from lab.advice.config_parsing.identities import files_used_unchanged, is_literal, of_each_node
+from lab.advice.config_parsing.node_addresses import is_loopback
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake
 from lab.advice.findings.unjudged_item import Relevance, UnjudgedItem, UnjudgedKind, digest_of
 from lab.plan.settings.deployment import BROKER

@@ -8,7 +8,7 @@ from checkers.results.figure_names import KNOWN_DEFECT
 from lab.batch.bisection.release_runs import omission_of
 from lab.batch.same_failure import Ending
 from lab.batch.suite_cells import INVALID, VALID
-from lab.plan.small_tables import LOST
+from lab.plan.judge_table import LOST
 from lab.stages.results.known_defects import bounds_of_figure, has_symptom, is_logged
 from lab.stages.results.outcome import SURVIVAL, Outcome
 from lab.systems.interface.known_losses import KnownLoss

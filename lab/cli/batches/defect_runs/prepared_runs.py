@@ -12,7 +12,7 @@ import msgspec
 from lab.batch.admission import Demand
 from lab.batch.plan_demand import plan_demand
 from lab.cli.batches.defect_runs.builds import Build
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.cli.run_commands import run
 from lab.errors import PlanError, SetupError
 from lab.plan.mistakes import ParsedToml

@@ -5,8 +5,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from lab.plan.settings.declared import Scope
-from lab.systems.compose.drivers.definitions import all_of, listed, mounted_texts, sentence, shown_path
 from lab.systems.compose.drivers.interface import ComposeDriver, Survey
+from lab.systems.compose.drivers.mounted_files import mounted_texts
+from lab.systems.compose.drivers.phrases import all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.kafka.compose.first_bytes import API_VERSIONS, TLS_ALERT

@@ -3,7 +3,8 @@
 import re
 from typing import Final
 
-from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
+from lab.systems.compose.drivers.logins import Login, given_logins
+from lab.systems.compose.drivers.mounted_files import mounted_texts
 from lab.systems.compose.services import Service
 
 JAAS_LOGIN: Final = re.compile(r"""\busername\s*=\s*["']?([^"'\s;]+)["']?[\s\\]+password\s*=\s*["']?([^"'\s;]+)""")

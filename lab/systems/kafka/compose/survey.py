@@ -18,8 +18,8 @@ from typing import Any, Final
 from checkers.text.formatting import many
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.resolved import Context, Resolved
-from lab.systems.compose.drivers.definitions import PASSWORD_HINT, Login
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.logins import PASSWORD_HINT, Login
 from lab.systems.compose.drivers.probing import first_answer, proxies, require_twins, service_at
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.interface.versions import version_numbers

@@ -9,8 +9,9 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from checkers.text.formatting import joined, many
-from lab.systems.compose.drivers.definitions import PASSWORD_HINT, all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.interface import ComposeDriver, Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.logins import PASSWORD_HINT
+from lab.systems.compose.drivers.phrases import all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.probing import PROBE_S, command_of, proxies, require_twins
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.interface.versions import version_numbers

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Mapping
 from typing import Any, Final
 
-from lab.systems.compose.drivers.definitions import Login
+from lab.systems.compose.drivers.logins import Login
 from lab.systems.compose.drivers.probing import first_answer
 
 LINE_BYTES_MAX: Final = 1 << 20

@@ -7,7 +7,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from lab.plan.settings.formats.nats_conf import Parser
-from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
+from lab.systems.compose.drivers.logins import Login, given_logins
+from lab.systems.compose.drivers.mounted_files import mounted_texts
 from lab.systems.compose.services import Service
 from lab.systems.nats.settings import DECLARED
 

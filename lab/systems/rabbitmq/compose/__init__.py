@@ -6,8 +6,8 @@ It asks the nodes in Erlang, so it needs their cookie and no plugin.
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from lab.systems.compose.drivers.definitions import listed
 from lab.systems.compose.drivers.interface import ComposeDriver, Survey
+from lab.systems.compose.drivers.phrases import listed
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq.compose.definitions import cookies, port_mapper, written_accounts

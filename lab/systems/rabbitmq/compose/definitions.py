@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts
+from lab.systems.compose.drivers.logins import Login, given_logins
+from lab.systems.compose.drivers.mounted_files import mounted_texts
 from lab.systems.compose.services import Service
 from lab.systems.rabbitmq.erlang import PORT_MAPPER
 

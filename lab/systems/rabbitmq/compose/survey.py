@@ -10,8 +10,8 @@ import aio_pika
 from aio_pika.exceptions import AMQPError
 
 from checkers.text.formatting import joined
-from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.logins import PASSWORD_HINT
 from lab.systems.compose.needed_services import is_excluded
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.rabbitmq import erlang

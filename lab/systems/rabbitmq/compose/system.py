@@ -6,8 +6,8 @@ from typing import Any
 from urllib.parse import quote
 
 from lab.plan.settings.resolved import Resolved
-from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import Survey
+from lab.systems.compose.drivers.logins import Login
 from lab.systems.compose.services import Service
 from lab.systems.rabbitmq import erlang
 from lab.systems.rabbitmq import system as shipped

@@ -33,7 +33,7 @@ lazy from lab.systems.downloads.class_archives import ClassArchive
 lazy from lab.systems.rocketmq.apache import property_keys
 lazy from lab.systems.rocketmq.compose import COMPOSE_DRIVER
 lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
-lazy from nemesis.injectors.operator_injectors import Change
+lazy from nemesis.injectors.planned_restarts import Change
 
 WHEEL: Final = IdleFeature("the timer wheel for delayed messages", TIMER_WHEEL, off="false", on="true")
 METRICS_WAIT: Final = IdleFeature(

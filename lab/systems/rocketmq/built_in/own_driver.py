@@ -16,7 +16,7 @@ from lab.systems.rocketmq.built_in.own_settings import DECLARED
 from lab.systems.rocketmq.driver import RocketMQDriver
 from lab.version import VERSION
 from nemesis.effects import Effect
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 lazy from lab.systems.interface.changes import changes_of
 lazy from lab.systems.rocketmq.plan_checks.properties import setting_mistakes
 lazy from nodes import proxy

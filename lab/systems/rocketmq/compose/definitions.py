@@ -7,8 +7,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from lab.systems.compose.drivers.definitions import all_of, given_logins, listed, shown_path
 from lab.systems.compose.drivers.interface import Survey
+from lab.systems.compose.drivers.logins import given_logins
+from lab.systems.compose.drivers.phrases import all_of, listed, shown_path
 from lab.systems.compose.services import Service
 from nodes.acl.accounts import UnreadableAccountFile, read_accounts
 from nodes.remoting.signature import AccessKey

@@ -9,8 +9,8 @@ from typing import Final
 from checkers.text.formatting import joined
 from lab.plan.plan import CONTROLLER as CONTROLLER_MODE
 from lab.plan.plan import DLEDGER, MASTER_SLAVE
-from lab.systems.compose.drivers.definitions import PASSWORD_HINT
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.logins import PASSWORD_HINT
 from lab.systems.compose.needed_services import is_excluded
 from lab.systems.compose.services import RunningService
 from lab.systems.rocketmq.apache import controller_port

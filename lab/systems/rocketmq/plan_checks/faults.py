@@ -13,7 +13,7 @@ from lab.systems.interface.topic_changes import refused_steps, step_refusal
 from lab.systems.rocketmq.setting_values import settings_of
 from nemesis.catalogue import FaultSpec, effects_of
 from nemesis.effects import Effect, Need
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 from nemesis.targets import MOMENT_WORDS
 from nemesis.vocabulary import declared_kind
 from nemesis.world import Moment

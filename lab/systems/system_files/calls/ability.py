@@ -13,8 +13,9 @@ from lab.errors import LabBugError
 from lab.load.workloads.api import Operation, Outcome, Pause
 from lab.load.workloads.client_process import ClientProcess
 from lab.load.workloads.clients import Clients, ClientsFactory, Clocks, Host, Work
+from lab.load.workloads.final_read_types import FinalReads, Unread
 from lab.load.workloads.pacing import due_operations
-from lab.load.workloads.recorded_calls import KEEP, FinalReads, Unread
+from lab.load.workloads.recorded_calls import KEEP
 from lab.plan.plan import Plan
 from lab.plan.schedules.operations import Op, send_schedule
 from lab.plan.schedules.randomness import random_stream

@@ -10,7 +10,7 @@ from typing import Final
 
 from lab.load.workloads.api import Operation, Outcome, Pause
 from lab.load.workloads.draining import RETRY_PAUSE_S
-from lab.load.workloads.recorded_calls import FinalReads, QueueDrain, Unread
+from lab.load.workloads.final_read_types import FinalReads, QueueDrain, Unread
 from lab.systems.system_files.api import Node
 from lab.systems.system_files.calls.connection import Reply
 from lab.systems.system_files.calls.operations import Operations

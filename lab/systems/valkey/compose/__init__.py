@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from lab.plan.settings.declared import Scope
-from lab.systems.compose.drivers.definitions import all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.interface import ComposeDriver, Survey
+from lab.systems.compose.drivers.phrases import all_of, listed, sentence, shown_path
 from lab.systems.compose.drivers.probing import first_answer
 from lab.systems.compose.services import RunningService, Service
 from lab.systems.valkey.compose.passwords import logins

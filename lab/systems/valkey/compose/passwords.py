@@ -3,7 +3,8 @@
 import re
 from typing import Final
 
-from lab.systems.compose.drivers.definitions import Login, given_logins, mounted_texts, secret_texts
+from lab.systems.compose.drivers.logins import Login, given_logins, secret_texts
+from lab.systems.compose.drivers.mounted_files import mounted_texts
 from lab.systems.compose.services import Service
 
 VALUE: Final = r"""(?:"([^"\n]+)"|'([^'\n]+)'|([^\s"']+))"""

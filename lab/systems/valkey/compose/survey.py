@@ -10,8 +10,9 @@ import redis
 
 from checkers.text.formatting import joined
 from lab.plan.settings.assignments import per_node_text
-from lab.systems.compose.drivers.definitions import PASSWORD_HINT, all_of, shown_path
 from lab.systems.compose.drivers.interface import Member, NotReadyError, Survey, UnsupportedError
+from lab.systems.compose.drivers.logins import PASSWORD_HINT
+from lab.systems.compose.drivers.phrases import all_of, shown_path
 from lab.systems.compose.drivers.probing import proxies, require_twins, service_at
 from lab.systems.compose.services import RunningService
 from lab.systems.valkey.compose.passwords import login_arguments, logins

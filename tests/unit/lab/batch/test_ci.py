@@ -15,7 +15,7 @@ from lab.batch.executors import LocalExecutor
 from lab.batch.repeated_runs import replay
 from lab.batch.table.documents import render_markdown, render_screen
 from lab.batch.table.junit import failure_text, render_junit
-from lab.cli import pipeline_commands
+from lab.cli import suite_commands
 from lab.errors import ExitCode, PlanError
 from lab.plan.plan import Judge, Plan
 from lab.show import Plain, Silent
@@ -216,10 +216,10 @@ def test_version_and_settings_reach_every_plan_and_an_empty_version_is_refused(t
 
     monkeypatch.setattr(LocalExecutor, "_carry_out", run_once)
     monkeypatch.setattr(repeated_runs, "render_before_batch", lambda plan: ())
-    monkeypatch.setattr(pipeline_commands, "enter_namespace", lambda: None)
+    monkeypatch.setattr(suite_commands, "enter_namespace", lambda: None)
     arguments = ["nats-hidden-stream", "nats-kills", "--offline", "--to", str(tmp_path), "--set", "sync_interval=7s"]
-    assert CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", ""]).exit_code == 2
-    called = CliRunner().invoke(pipeline_commands.ci, [*arguments, "--version", "2.14.0"], catch_exceptions=False)
+    assert CliRunner().invoke(suite_commands.ci, [*arguments, "--version", ""]).exit_code == 2
+    called = CliRunner().invoke(suite_commands.ci, [*arguments, "--version", "2.14.0"], catch_exceptions=False)
     assert started == [("2.14.0", "7s")] * 2
     assert "the server has nats-hidden-stream" in flat(called.output)
 

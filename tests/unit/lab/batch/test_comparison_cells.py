@@ -12,7 +12,7 @@ from lab.batch.suite_cells import Cell
 from lab.cli.batches.comparison_cells import cell_drafts
 from lab.cli.batches.shipped_suites import with_demand
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import ExitCode, PlanError
 from lab.plan.promotions import without_promotions
 from lab.plan.schedules.faults import fault_schedule

@@ -11,10 +11,11 @@ from lab.batch.drills.catalogue import CHINESE, ENGLISH, PREFIX, catalogue, dril
 from lab.batch.drills.figures import FILE, PUBLISHED, Column, Figures, figures_of, read_columns, store_column
 from lab.batch.drills.rendering import render_figures, render_sections
 from lab.cli.main import main
-from lab.cli.run_and_judge import carry_out, plan_of
+from lab.cli.options.plan_with_options import plan_of
+from lab.cli.run_and_judge import carry_out
 from lab.errors import PlanError
+from lab.plan.judge_table import expected_verdict
 from lab.plan.shipped_plans import shipped_plans
-from lab.plan.small_tables import expected_verdict
 from lab.stages.checking.options import RunOptions
 from lab.stages.results.outcome import Check, Fault, Outcome, read_outcome
 

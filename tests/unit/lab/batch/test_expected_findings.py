@@ -9,9 +9,9 @@ from checkers.declarations.check_names import CheckCode
 from lab.batch.ci import pipeline_result, plan_result
 from lab.batch.suite_cells import Cell, CellRun, state
 from lab.batch.table.junit import render_junit
+from lab.plan.judge_table import expected_verdict
 from lab.plan.plan import Judge, Plan
 from lab.plan.shipped_plans import SHIPPED
-from lab.plan.small_tables import expected_verdict
 from lab.stages.checking.values import unknown_words
 from lab.stages.results.expectation import State
 from lab.stages.results.outcome import Check, Outcome

@@ -12,7 +12,7 @@ from lab.batch.portable_plans import portable_text, store_portable
 from lab.batch.rounded_times import rounder
 from lab.batch.same_failure import Ending
 from lab.batch.shrinking import Shrinking
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.plan.planfile import build_plan, write_plan
 from lab.stages.checking.checked_plan import check_plan
 from lab.stages.checking.options import RunOptions

@@ -18,8 +18,9 @@ from lab.apps.control.fault_requests import Injection
 from lab.cli import background_cluster
 from lab.cli.batches.scenario_catalogue import list_text, read_scenarios
 from lab.cli.console import COMMAND_SYNONYMS
+from lab.cli.doctor import doctor_text
 from lab.cli.main import SECTIONS, main
-from lab.cli.run_and_judge import check_history, doctor_text, report_again
+from lab.cli.rechecking import check_history, report_again
 from lab.errors import ExitCode, LabBugError, PlanError, SetupError
 from lab.hosts.privileges import abilities
 from lab.hosts.privileges.userns import NoPrivilegeError
@@ -85,7 +86,7 @@ def test_the_doctor_looks_from_where_runs_look(refused: bool, monkeypatch: pytes
         return ExitCode.SETUP_FAILED if refused else ExitCode.VALID, "found"
 
     monkeypatch.setattr("lab.hosts.privileges.userns.ensure", ensure)
-    monkeypatch.setattr("lab.cli.run_and_judge.doctor_text", doctor_text)
+    monkeypatch.setattr("lab.cli.machine_commands.doctor_text", doctor_text)
     monkeypatch.setenv("PATH", "/usr/bin:/sbin")
     found = CliRunner().invoke(main, ["doctor"])
     assert (found.exit_code, seen) == (4 if refused else 0, ["namespace", "/usr/bin:/sbin:/usr/sbin"])
@@ -215,7 +216,7 @@ def test_errors_have_their_exit_codes(error: BaseException, code: ExitCode, monk
     def fail() -> str:
         raise error
 
-    monkeypatch.setattr("lab.cli.run_and_judge.clean_text", fail)
+    monkeypatch.setattr("lab.cli.machine_commands.clean_text", fail)
     found = CliRunner().invoke(main, ["clean"])
     assert found.exit_code == code
     assert ("report" in found.output) == (code is ExitCode.OUR_BUG)
@@ -239,7 +240,7 @@ def test_a_verdict_stays_what_it_is_when_nobody_reads_it(
             raise trouble
         whole(text, err=True)
 
-    monkeypatch.setattr("lab.cli.run_and_judge.report_again", lambda _, **__: (ExitCode.UNKNOWN, "verdict: unknown"))
+    monkeypatch.setattr("lab.cli.run_commands.report_again", lambda _, **__: (ExitCode.UNKNOWN, "verdict: unknown"))
     monkeypatch.setattr(click, "echo", echo)
     found = CliRunner().invoke(main, ["report", "run"])
     assert found.exit_code == code
@@ -264,7 +265,7 @@ def test_a_broken_pipe_of_the_labs_own_is_told(monkeypatch: pytest.MonkeyPatch) 
     def fail() -> str:
         raise BrokenPipeError(errno.EPIPE, "Broken pipe")
 
-    monkeypatch.setattr("lab.cli.run_and_judge.clean_text", fail)
+    monkeypatch.setattr("lab.cli.machine_commands.clean_text", fail)
     found = CliRunner().invoke(main, ["clean"])
     assert found.exit_code == ExitCode.OUR_BUG
     assert "a pipe inside the lab is broken" in found.output

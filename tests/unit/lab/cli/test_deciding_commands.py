@@ -11,7 +11,7 @@ from checkers.history.meta import Meta
 from checkers.results.verdict import Validity
 from lab.cli import run_commands
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import ExitCode
 from lab.plan.planfile import build_plan
 from lab.stages.checking.options import RunOptions

@@ -18,7 +18,7 @@ from lab.batch.shrinking import FOLDER, shrink
 from lab.cli.main import main
 from lab.cli.options import consent
 from lab.cli.options.consent import ask_for_consent
-from lab.cli.run_and_judge import tables_to_replay
+from lab.cli.options.plan_with_options import tables_to_replay
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.plan.duration import Duration
 from lab.plan.plan import ClusterTable, Load, Monitor, Plan
@@ -229,7 +229,7 @@ MARKS = "open('marker', 'w').close()\n"
     ],
 )
 def test_without_a_terminal_nothing_of_a_stored_plan_runs(run, monkeypatch, command, lines):
-    for module in ("run_commands", "pipeline_commands"):
+    for module in ("run_commands", "shrink"):
         monkeypatch.setattr(f"lab.cli.{module}.enter_namespace", lambda: None)
     (run / "code.py").write_text(MARKS)
     (run / "plan.toml").write_text(f'name = "given"\n{lines}\n')

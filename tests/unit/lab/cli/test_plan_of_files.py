@@ -16,7 +16,7 @@ from lab.advice.discovery.shipped_examples import FOLDER as EXAMPLES
 from lab.advice.events.catalogue import EVENTS
 from lab.apps.background.startup import with_spare_hosts
 from lab.cli.main import main
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.plan.settings.assignments import slots_in
 from lab.plan.shipped_plans import SHIPPED
 from lab.plan.topology import topology_of

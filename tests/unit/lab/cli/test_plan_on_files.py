@@ -11,7 +11,7 @@ from checkers.history.builder import load_history
 from lab.advice.assessment.chosen_candidates import read_candidates
 from lab.advice.assessment.cluster_variant import baseline_variant, common_load
 from lab.cli.main import main
-from lab.cli.run_and_judge import tables_to_replay, tables_to_run
+from lab.cli.options.plan_with_options import tables_to_replay, tables_to_run
 from lab.errors import PlanError
 from lab.plan.schedules.cuts import role_cuts
 from lab.plan.settings.sentences import shown_settings

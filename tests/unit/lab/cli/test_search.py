@@ -15,7 +15,7 @@ import pytest
 from lab.batch import result_file
 from lab.cli.batches import search_run
 from lab.cli.batches.search_run import SearchOptions, render_text, run_search
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import ExitCode
 from lab.plan.planfile import build_plan, tables_text
 from lab.plan.schedules.faults import fault_schedule

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import PlanError
 from lab.stages.checking.options import RunOptions
 

@@ -7,7 +7,7 @@ import pytest
 from lab.advice.discovery.reading import read_configuration
 from lab.apps.background.cluster_arguments import tables_of_arguments
 from lab.cli.batches.search_run import tables_to_search
-from lab.cli.run_and_judge import plan_of, tables_of, tables_to_run
+from lab.cli.options.plan_with_options import plan_of, tables_of, tables_to_run
 from lab.errors import PlanError
 from lab.plan.mistakes import value_at
 from lab.plan.planfile import plan_tables

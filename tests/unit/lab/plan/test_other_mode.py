@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import PlanError
 from lab.stages.checking.options import RunOptions
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.apps.background.startup import with_spare_hosts
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.errors import PlanError
 from lab.plan.duration import Duration
 from lab.plan.plan import Plan

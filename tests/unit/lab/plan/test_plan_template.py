@@ -11,7 +11,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.plan_keys import Key, plan_keys
 from lab.plan.plan_template import new_plan

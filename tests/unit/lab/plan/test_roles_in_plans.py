@@ -6,7 +6,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.errors import PlanError
 from lab.plan.mistakes import ParsedToml
 from lab.plan.planfile import plan_tables, write_plan

@@ -15,7 +15,7 @@ from checkers.declarations.check_names import CheckCode
 from lab.batch.simulated_runs import judge_simulated
 from lab.cli.batches.scenario_catalogue import read_scenarios, select_cells
 from lab.cli.batches.search_run import SearchOptions, run_search
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.cli.screens.result_screen import result_text
 from lab.errors import PlanError
 from lab.plan.planfile import build_plan

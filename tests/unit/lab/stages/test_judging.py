@@ -12,7 +12,7 @@ from checkers import write_report
 from checkers.results.verdict import Validity
 from checkers.safe_files import WriteError
 from lab.cli.models.check_model import CheckOptions, check_model
-from lab.cli.run_and_judge import check_history, report_again
+from lab.cli.rechecking import check_history, report_again
 from lab.errors import ExitCode, PlanError, SetupError
 from lab.hosts.manifest import Owner
 from lab.recording.rundir import RunDir

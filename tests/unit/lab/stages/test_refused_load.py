@@ -6,7 +6,7 @@ from lab.errors import ExitCode, SendsRefusedError
 from lab.load.workers.messages import Progress
 from lab.load.workloads.outcomes import Refusals
 from lab.stages.loading.progress_line import ProgressLine
-from lab.stages.loading.send_watch import RefusalWatch
+from lab.stages.loading.refusal_watch import RefusalWatch
 from nodes.client.producer import Producer
 from tests.simulated import SMALL, simulate
 

@@ -13,7 +13,7 @@ from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.faults.restarts import failed_starts, rolls
 from checkers.history.builder import load_history
 from checkers.judging.judgement import judge
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.errors import PlanError, SetupError
 from lab.hosts.processes.log_causes import cause_line
 from lab.plan.planfile import build_plan
@@ -28,7 +28,7 @@ from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
 from lab.systems.system_files.changes import names_version
 from lab.version import VERSION
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.injectors.operator_injectors import Change, Handover
+from nemesis.injectors.planned_restarts import Change, Handover
 from tests.live import versioned_system
 from tests.simulated import SMALL, simulate
 from tests.unit.checkers.partitioned import PartitionedStory

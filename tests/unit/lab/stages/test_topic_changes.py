@@ -8,7 +8,7 @@ from lab.stages.checking.checked_plan import check_plan
 from lab.systems.rocketmq.node_calls import RocketMQNodes
 from lab.systems.system_files.system_file import system_file_of
 from lab.systems.system_files.topic_changes import refused_changes
-from nemesis.injectors.operator_injectors import TopicChange
+from nemesis.injectors.topic_admin import TopicChange
 from tests.simulated import SMALL, simulate
 
 CHANGES = [

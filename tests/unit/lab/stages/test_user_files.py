@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.batch.repeatable_plans import repeatable_plan
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.errors import PlanError
 from lab.plan.planfile import write_plan
 from lab.recording.rundir import RunDir

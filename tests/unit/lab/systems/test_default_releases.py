@@ -10,7 +10,7 @@ from lab.advice.audit.sources import AuditOptions, audit_source
 from lab.advice.discovery.reading import read_configuration
 from lab.apps.background.cluster_arguments import tables_of_arguments
 from lab.cli.fetch import DOWNLOADS
-from lab.cli.run_and_judge import plan_of, tables_of, tables_to_replay, tables_to_run
+from lab.cli.options.plan_with_options import plan_of, tables_of, tables_to_replay, tables_to_run
 from lab.plan.planfile import build_plan
 from lab.plan.system_names import ENTRIES, SHIPPED_SYSTEMS
 from lab.stages.checking.options import RunOptions

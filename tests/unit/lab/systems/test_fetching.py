@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from lab.cli.main import main
 from lab.cli.options import as_root
-from lab.cli.run_and_judge import tables_of, tables_to_replay
+from lab.cli.options.plan_with_options import tables_of, tables_to_replay
 from lab.errors import PlanError, SetupError
 from lab.plan.planfile import build_plan
 from lab.show import Silent

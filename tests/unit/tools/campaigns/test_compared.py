@@ -14,7 +14,7 @@ import lab.cli.run_and_judge
 from checkers.results.verdict import Validity, Verdict
 from lab.batch.origin import Origin
 from lab.cli.main import main as lab_main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.errors import ExitCode, LabError, PlanError, SetupError
 from lab.plan.schedules.faults import fault_schedule
 from lab.stages.checking.checked_plan import refuse_mistakes

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from lab.cli.run_and_judge import planted
+from lab.cli.screens.verdict_output import planted
 from lab.load.workloads.flaws import ClientFlaw
 from lab.stages.checking.checked_plan import refuse_mistakes
 from nemesis.flaws import InjectorFlaw

@@ -10,7 +10,7 @@ import pytest
 
 from checkers.results.summary import ExitCode
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of
+from lab.cli.options.plan_with_options import plan_of
 from lab.stages.checking.options import RunOptions
 from tests.transcripts import BLOCK
 from tests.unit.tools.reference.documents import PAGES, REFERENCE, ROOT, TRANSLATIONS, typed

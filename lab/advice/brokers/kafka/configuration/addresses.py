@@ -9,15 +9,8 @@ from checkers.text.formatting import many
 from lab.advice.brokers.kafka.configuration.ids import KEYS, VOTERS
 from lab.advice.brokers.kafka.configuration.nodes import CONNECT, QUORUM_KEYS, roles_of, uses_zookeeper
 from lab.advice.config_parsing.file_reading import Reading
-from lab.advice.config_parsing.identities import (
-    Address,
-    files_used_unchanged,
-    ids_of,
-    is_literal,
-    is_loopback,
-    of_each_node,
-    place_of,
-)
+from lab.advice.config_parsing.identities import files_used_unchanged, ids_of, is_literal, of_each_node, place_of
+from lab.advice.config_parsing.node_addresses import Address, is_loopback
 from lab.advice.findings.setup_mistakes import Damage, MistakeKind, SetupMistake, damage_of_missing
 from lab.plan.settings.formats.entries import Entry, Part
 from lab.plan.settings.formats.text_files import TextFile

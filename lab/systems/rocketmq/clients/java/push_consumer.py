@@ -18,7 +18,7 @@ from lab.systems.rocketmq.clients.java.client import JavaRefused
 from lab.systems.rocketmq.clients.java.commit_confirmation import CommitConfirmation
 from lab.systems.rocketmq.clients.java.connection import JavaConnection, JavaEnded
 from lab.systems.rocketmq.clients.process import tag_expression
-from nemesis.injectors.operator_injectors import CHANGE_S
+from nemesis.injectors.consumer_deployments import CHANGE_S
 from nodes.client.consumer_config import ConsumeResult
 from nodes.client.queues import MessageQueue
 from nodes.client.results import Outcome, PullStatus

@@ -12,7 +12,7 @@ from lab.advice.events.catalogue import CATALOGUE, EVENTS, events_of
 from lab.advice.events.evidence import Gap, consumer_held_messages, missing_proof
 from lab.stages.operations.restarts import NodeRestarts
 from lab.stages.results.outcome import read_outcome
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 from nemesis.world import InjectorError
 from tests.simulated import SMALL, simulate
 from tests.typed_commands import typed

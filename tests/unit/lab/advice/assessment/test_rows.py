@@ -20,7 +20,7 @@ from lab.plan.planfile import build_plan
 from lab.plan.topology import topology_of
 from lab.stages.results.formatting import cell
 from lab.stages.results.outcome import RECOVERY, Check
-from nemesis.injectors.operator_injectors import Handover
+from nemesis.injectors.planned_restarts import Handover
 from tests.unit.lab.advice.assessment.sample_rows import EVENT, FAULT, SURVIVED, row, saying
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 

@@ -8,9 +8,9 @@ from unittest import mock
 
 import pytest
 
-from lab.apps.background import request_handlers
+from lab.apps.background import cluster_reset
 from lab.apps.background.cluster import Cluster
-from lab.apps.background.request_handlers import ClusterReset
+from lab.apps.background.cluster_reset import ClusterReset
 from lab.errors import LabError, PlanError
 from lab.plan.planfile import build_plan
 from nemesis.world import InjectorError, NodeState
@@ -42,7 +42,7 @@ def test_a_group_that_elects_is_waited_for():
 
 
 def test_a_cluster_that_does_not_serve_is_not_emptied(monkeypatch):
-    monkeypatch.setattr(request_handlers, "LED_S", 0)
+    monkeypatch.setattr(cluster_reset, "LED_S", 0)
     with pytest.raises(InjectorError, match="has no master"):
         emptied([LED, ELECTS])
     with pytest.raises(InjectorError, match="a does not run"):

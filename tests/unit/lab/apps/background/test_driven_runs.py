@@ -7,7 +7,7 @@ import pytest
 from checkers.results.verdict import Validity
 from lab.apps.background.startup import with_spare_hosts
 from lab.apps.background.stored_topics import read_topic
-from lab.cli.run_and_judge import tables_to_replay
+from lab.cli.options.plan_with_options import tables_to_replay
 from lab.errors import PlanError, SetupError
 from lab.plan.duration import Duration
 from lab.plan.plan import FaultStep, Plan

@@ -5,13 +5,13 @@ import struct
 
 import pytest
 
-from lab.apps.background.request_handlers import memberships_of
+from lab.apps.background.group_memberships import memberships_of
 from lab.apps.control.topic_requests import ReadMessage, TopicRead
 from lab.apps.programs.program_connections import joins_topic
-from lab.systems.kafka import programs as kafka
-from lab.systems.nats import programs as nats
+from lab.systems.kafka import client_traffic as kafka
+from lab.systems.nats import client_traffic as nats
 from lab.systems.rocketmq import observed_behaviour as rocketmq
-from lab.systems.valkey import programs as valkey
+from lab.systems.valkey import client_traffic as valkey
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from nodes.remoting.frame import encode

@@ -10,9 +10,13 @@ from pamqp import body, commands, frame, header
 
 from lab.apps.programs.host_connections import peer_addresses, program_with_port
 from lab.apps.programs.program_connections import KEPT_BYTES, ProgramConnections, relevant_texts, with_program
+from lab.systems.kafka import client_traffic as kafka_traffic
 from lab.systems.kafka import programs as kafka
+from lab.systems.nats import client_traffic as nats_traffic
 from lab.systems.nats import programs as nats
+from lab.systems.rabbitmq import client_traffic as rabbitmq_traffic
 from lab.systems.rabbitmq import programs as rabbitmq
+from lab.systems.valkey import client_traffic as valkey_traffic
 from lab.systems.valkey import programs as valkey
 
 
@@ -20,7 +24,7 @@ def amqp(*methods, delivery_mode=2, received=b"", text=b"order-1", exchange="", 
     properties = commands.Basic.Properties(content_type="text/plain", headers={"a": 1}, delivery_mode=delivery_mode)
     message = (commands.Basic.Publish(exchange=exchange, routing_key="orders"), header.ContentHeader(0, 7, properties))
     frames = (*methods, *message, body.ContentBody(text), *then)
-    return rabbitmq.GREETING + b"".join(frame.marshal(one, 1) for one in frames), received
+    return rabbitmq_traffic.GREETING + b"".join(frame.marshal(one, 1) for one in frames), received
 
 
 def resp(*lines):
@@ -44,10 +48,10 @@ def core(text, received=b""):
 
 
 READERS = {
-    "rabbitmq": lambda sent, received: rabbitmq.habits(sent, received, is_classic=False),
-    "nats": lambda sent, received: nats.habits(sent, received, "orders"),
-    "valkey": lambda sent, received: valkey.habits(sent, has_replicas=True),
-    "kafka": lambda sent, received: kafka.habits(sent, has_followers=True),
+    "rabbitmq": lambda sent, received: rabbitmq_traffic.habits(sent, received, is_classic=False),
+    "nats": lambda sent, received: nats_traffic.habits(sent, received, "orders"),
+    "valkey": lambda sent, received: valkey_traffic.habits(sent, has_replicas=True),
+    "kafka": lambda sent, received: kafka_traffic.habits(sent, has_followers=True),
 }
 CONFIRM = commands.Confirm.Select()
 DURABLE = commands.Queue.Declare(queue="orders", durable=True)
@@ -167,7 +171,7 @@ def test_a_connection_belongs_to_the_program_that_has_its_socket():
     ("client", "words"), [(b"rdkafka", ["store"]), (b"shop (segmentio/kafka-go)", ["Fetch"]), (b"shop", [])]
 )
 def test_advice_has_the_options_of_the_library_that_a_consumer_names(client, words):
-    request = struct.pack(">hhih", kafka.FETCH, 11, 1, len(client)) + client
+    request = struct.pack(">hhih", kafka_traffic.FETCH, 11, 1, len(client)) + client
     texts = relevant_texts(READERS["kafka"](struct.pack(">i", len(request)) + request, b""), ["orders"], [])
     assert [word for word in ("store", "Fetch") for text in texts["commits"] if word in text] == words
 

@@ -16,7 +16,8 @@ from lab.plan.schedules.threads import Kind, threads_of
 from lab.plan.topology import topology_of
 from lab.recording.journal import Journal
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
-from lab.stages.loading.send_watch import JournalSends, PositionWatch
+from lab.stages.loading.position_watch import PositionWatch
+from lab.stages.loading.send_watch import JournalSends
 from nodes.client.producer import Producer
 from nodes.client.results import Outcome
 from nodes.client.retry_sender import RetrySender

@@ -8,7 +8,7 @@ import pytest
 
 from checkers.declarations.remedy import Remedy
 from lab.advice.discovery.reading import read_configuration
-from lab.cli.run_and_judge import tables_to_run
+from lab.cli.options.plan_with_options import tables_to_run
 from lab.plan.settings.assignments import Layer
 from lab.plan.settings.declared import Scope
 from lab.plan.settings.resolved import differences

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from lab.advice.assessment.chosen_candidates import read_candidates
 from lab.advice.discovery.reading import read_configuration
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.errors import PlanError
 from lab.plan.planfile import write_plan
 from lab.plan.settings.assignments import Layer, Origin, assignments_in
@@ -20,7 +20,7 @@ from lab.stages.checking.options import RunOptions
 from lab.stages.journaling.meta_event import meta_value
 from lab.stages.preview import checked_preview
 from lab.systems.registry import driver_of
-from nemesis.injectors.operator_injectors import Change
+from nemesis.injectors.planned_restarts import Change
 from tests.unit.lab.file_clusters import checked, with_cluster
 
 DECLARING = {

@@ -6,7 +6,7 @@ from lab.errors import PlanError
 from lab.plan.planfile import build_plan
 from lab.plan.schedules.faults import fault_schedule
 from lab.stages.checking.checked_plan import NOWHERE, plan_of_tables
-from lab.stages.checking.checks import uncaused_moments
+from lab.stages.checking.fault_triggers import uncaused_moments
 
 DLEDGER = {"mode": "dledger"}
 

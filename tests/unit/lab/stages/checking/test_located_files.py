@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.cli.run_and_judge import tables_to_replay
+from lab.cli.options.plan_with_options import tables_to_replay
 from lab.errors import PlanError
 from lab.plan.plan import DIGEST_KEY
 from lab.stages.checking.checked_plan import check_tables, plan_of_tables

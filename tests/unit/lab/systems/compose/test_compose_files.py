@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace as replace_fields
 
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.container_spec import HOST_GATEWAY, Image, MountKind
 from lab.errors import PlanError, SetupError
 from lab.hosts.containers.images import MissingImageError
@@ -20,8 +20,8 @@ from lab.systems import driver_of
 from lab.systems.compose import project as reading
 from lab.systems.compose import system as running
 from lab.systems.compose.drivers import shipped_compose_drivers
-from lab.systems.compose.drivers.definitions import mounted_texts
 from lab.systems.compose.drivers.interface import Member, Survey
+from lab.systems.compose.drivers.mounted_files import mounted_texts
 from lab.systems.compose.findings import Findings, cached_findings, remember
 from lab.systems.compose.needed_services import is_needed
 from lab.systems.compose.passwords import masked, passwords_of, spellings

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
+from lab.systems.compose.drivers.logins import Login
 from lab.systems.kafka.compose import COMPOSE_DRIVER, survey
 from lab.systems.kafka.protocol import compact
 from tests.unit.lab.played_servers import Ports, promise_of, running, service, surveyed

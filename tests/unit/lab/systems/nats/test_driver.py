@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from lab.systems.compose.drivers.definitions import Login
 from lab.systems.compose.drivers.interface import NotReadyError, UnsupportedError
+from lab.systems.compose.drivers.logins import Login
 from lab.systems.nats.compose import COMPOSE_DRIVER
 from lab.systems.nats.compose.configuration import configuration, logins, sync_interval
 from lab.systems.nats.compose.system import status_from

@@ -6,7 +6,7 @@ from lab.errors import PlanError
 from lab.plan.planfile import build_plan
 from lab.stages.checking.checked_plan import check_plan
 from lab.systems.rocketmq.built_in.own_nodes import PythonSystem
-from lab.systems.rocketmq.topics import RocketMQGroups
+from lab.systems.rocketmq.group_removal import RocketMQGroups
 from tests.simulated import SMALL, simulate
 
 TWO_GROUPS = {**SMALL, "cluster": {"groups": 2, "replicas": 1}, "load": {**SMALL["load"], "route_poll": "1s"}}

@@ -1,6 +1,6 @@
 """A system file whose broker keeps its messages in memory."""
 
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.stages.checking.checked_plan import check_tables
 from lab.stages.checking.options import RunOptions
 

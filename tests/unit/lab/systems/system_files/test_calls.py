@@ -13,9 +13,9 @@ from lab.errors import PlanError, SetupError
 from lab.load.workloads.api import Operation
 from lab.load.workloads.client_process import WorkerContext
 from lab.load.workloads.clients import Clocks, Host
+from lab.load.workloads.final_read_types import FinalReads, QueueDrain
 from lab.load.workloads.final_state import needed_reads
 from lab.load.workloads.load_clock import LoadClock
-from lab.load.workloads.recorded_calls import FinalReads, QueueDrain
 from lab.plan.duration import Duration
 from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import WORKLOAD_DIGEST_KEY, ClusterTable, Load, Plan

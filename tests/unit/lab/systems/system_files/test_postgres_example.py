@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.cli.run_and_judge import tables_of
+from lab.cli.options.plan_with_options import tables_of
 from lab.stages.checking.checked_plan import check_tables
 from lab.stages.checking.options import RunOptions
 from lab.systems.system_files.system_file import system_file_of

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from lab.cli.main import main
-from lab.cli.run_and_judge import plan_of, tables_of
+from lab.cli.options.plan_with_options import plan_of, tables_of
 from lab.errors import PlanError, SetupError
 from lab.hosts.storage.corruption import Corruption
 from lab.infrastructure import NodeSpec

@@ -1,13 +1,12 @@
-"""The interfaces through which the nemesis does an operator's work: restarts, consumer deployments and topic changes.
+"""The interface through which the nemesis restarts nodes as an operator would.
 
 A planned restart needs more of a cluster than its processes: other versions and settings, and its health.
 """
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from enum import Enum, StrEnum, auto
-from typing import Final, Protocol
+from enum import StrEnum
+from typing import Protocol
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,147 +164,4 @@ class Restarts(Protocol):
 
         `is_final` means that no other fault explains the failure, so starting the node again will not help.
         """
-        ...
-
-
-# --- The members of the load's consumer groups, and the Protocol through which the step deploy changes them.
-
-DEPLOY: Final = "deploy"
-CHANGE_S: Final = 60.0
-"""How long a member may take to leave or to join. Kafka waits 45 s for a member that has vanished."""
-
-
-class ConsumerChange(StrEnum):
-    """What a deployment does. The values stand in plans and histories."""
-
-    ROLL = "roll"
-    STOP = "stop"
-    ADD = "add"
-    REMOVE = "remove"
-
-
-@dataclass(frozen=True, slots=True)
-class Deployment:
-    """One step. Without a `group` it changes all groups. `labels` is a new filter for the load's first topic; it is
-    meant for that group, or else for the first one."""
-
-    change: ConsumerChange
-    group: str = ""
-    labels: tuple[str, ...] = ()
-
-
-class Duty(Enum):
-    """What a member is meant to do."""
-
-    CONSUMING = auto()
-    STOPPED = auto()  # it will return
-    SPARE = auto()  # it was removed, or has not been added
-
-
-class Presence(Enum):
-    """What a member reports after its last order."""
-
-    LEFT = auto()
-    STARTING = auto()
-    JOINED = auto()  # a broker has answered it
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Member:
-    """A client thread in a consumer group. The members with the same `consumer` are one instance of an application."""
-
-    thread: int
-    consumer: int
-    host: str
-    group: str
-    duty: Duty
-    labels: tuple[str, ...] | None  # its filter; None if it does not read the load's first topic
-
-
-class Consumers(Protocol):
-    """The lab's own consumers."""
-
-    lock: asyncio.Lock
-    """Held while a step gives orders and waits for their results."""
-    filters_are_disjoint: bool
-    """Whether the brokers refuse a filter with a label that another group has."""
-
-    def members(self) -> Sequence[Member]:
-        """Return all consumer threads, each with the state that it was last told to have; the first group's come
-        first."""
-        ...
-
-    def order(self, members: Sequence[Member]) -> None:
-        """Tell each consumer thread to consume or stop (its `duty`), and with which filter (its `labels`).
-
-        A host that is killed or paused obeys when it runs again.
-        """
-        ...
-
-    def presence(self, member: Member) -> Presence | None:
-        """Return whether a consumer thread has left, is starting or has joined; None if it has not reported since
-        `order`."""
-        ...
-
-
-# --- The changes of topics that the step alter can ask for, and the Protocol through which it does.
-
-ALTER: Final = "alter"
-
-
-class TopicChange(StrEnum):
-    """A change that removes no message of the load. The values stand in plans and histories."""
-
-    LIMIT = "limit"
-    REPLICAS = "replicas"
-    PARTITIONS = "partitions"
-    CREATE_TOPIC = "create-topic"
-    DELETE_TOPIC = "delete-topic"
-    CREATE_GROUP = "create-group"
-    DELETE_GROUP = "delete-group"
-
-    @property
-    def is_of_group(self) -> bool:
-        """Whether it creates or deletes a consumer group. That group has no members, and the load does not use it."""
-        return self in (TopicChange.CREATE_GROUP, TopicChange.DELETE_GROUP)
-
-    @property
-    def step(self) -> str:
-        """The text that requests this topic change in a test plan, such as ``alter:replicas``."""
-        return f"{ALTER}:{self.value}"
-
-
-@dataclass(frozen=True, slots=True)
-class TopicRequest:
-    """One request of an operator. ``value`` is what brokers report once it is carried out: the limit, the number of
-    replicas or partitions, or 1 for a topic or group that exists and 0 for one that does not."""
-
-    change: TopicChange
-    topic: str  # or the name of the consumer group
-    value: int
-    text: str  # such as "raise the replicas of orders to 3"
-
-
-class TopicAdmin(Protocol):
-    """An operator's access to the topics of a cluster. Its methods raise InjectorError."""
-
-    lock: asyncio.Lock
-    """Held during a whole step, so that no later change hides this one before it is read back."""
-
-    async def brokers(self) -> Sequence[str]:
-        """Return the brokers that may host the test topic; empty while a replica group has no reachable leader."""
-        ...
-
-    async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
-        """Return the admin requests that make this change, in their order. Raises MissedError if it is not possible
-        now."""
-        ...
-
-    async def send(self, request: TopicRequest) -> None:
-        """Send a request to the present leaders, and return when they have accepted it. It may be sent again."""
-        ...
-
-    async def reported(self, request: TopicRequest, node: str) -> int | None:
-        """Return a broker's current value of what the request changes, such as the number of partitions; None if that
-        broker need not know it."""
         ...

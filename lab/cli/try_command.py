@@ -1,46 +1,29 @@
-"""The commands `try`, `ci` and `shrink`: test a program of the user, run plans in CI, and minimize a failing plan."""
+"""The command `lab try`: runs the user's own program while brokers fail, and looks for lost messages."""
 
-import os
-import sys
-from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import click
 
-from lab.cli.console import RUNS, RunPath, end, enter_namespace, out_option, parse_time
-from lab.cli.options.consent import ask_for_consent, yes_option
-from lab.cli.options.machine_refusal import offers_simulation
-from lab.cli.options.output_options import CI_SUMMARY, JUNIT, RUN_REPORT, SMALLEST_PLAN, OutputFile, WritingCommand
-from lab.cli.options.preparation import downloads_allowed, prepared_by
+from lab.cli.console import end, out_option
 from lab.cli.options.program_options import alias_option, reach_option, request_option, restart_option, seconds_of
-from lab.cli.options.run_options import simulated_option, times_option
-from lab.errors import VERDICT_EXIT, ExitCode
+from lab.errors import VERDICT_EXIT
 from lab.interrupts import sigterm_as_interrupt
 from lab.plan.system_names import names_text
-from nodes.output_files import Output, refuse_overwriting
 lazy from lab.apps.background import trial as trials
 lazy from lab.apps.background.trial import Application, checked_trial, refuse_mistakes
 lazy from lab.apps.programs.addresses import parse_addresses
 lazy from lab.apps.programs.database import command_query
 lazy from lab.apps.programs.program_command import words_of
 lazy from lab.apps.programs.program_variables import parse_variables
-lazy from lab.batch.ci import run_ci
-lazy from lab.batch.shrinking import shrink as shrunk
-lazy from lab.cli.run_and_judge import plan_of
 lazy from lab.cli.screens.output_device import Screen
 lazy from lab.cli.screens.trial_screen import trial_text
 lazy from lab.cli.status_trial import with_status_trial
 lazy from lab.cli.trial_commands import options_of, untried_with_commands
 lazy from lab.cli.trial_plan import planned_trial
-lazy from lab.recording.rundir import RunDir
 lazy from lab.show import progress_display
 lazy from lab.stages.checking.options import RunOptions
 lazy from lab.stages.results.index_page import write_index
-lazy from lab.stages.results.run_folders import require_run
-lazy from lab.stages.results.settings import stored_plan
-lazy from lab.systems.fetching import fetch_missing
 lazy from nodes.terminal import visible
 
 EVENTS_OF_TRY = (
@@ -240,110 +223,3 @@ def try_(
         for line in trial.last_output:
             show.line(visible(line))
         end(VERDICT_EXIT[trial.verdict], trial_text(trial, Screen.of_stdout(), unmasked))
-
-
-def _check_plans(plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], **asked: Any) -> None:
-    for file in plans:
-        plan_of(file, RunOptions(version=version, settings=settings, simulated=asked["simulated"]))
-
-
-def _fetch_version(
-    plans: tuple[Path, ...], version: str | None, settings: tuple[str, ...], offline: bool, **_: Any
-) -> None:
-    """Download the release that the options of `lab ci` name, if they name one."""
-    if version == "":  # an unset variable of a pipeline must not test the plan's release in place of the build
-        raise click.BadParameter("it is empty; write a release or a path", param_hint="--version")
-    options = RunOptions(version=version, settings=settings)
-    if options.version and not offline:
-        with downloads_allowed():
-            for file in plans:
-                fetch_missing(plan_of(file, options))
-
-
-def _ci_files(asked: Mapping[str, Any]) -> list[Output]:
-    return [Output("--to", asked["to"] / "junit.xml", JUNIT), Output("--to", asked["to"] / "summary.md", CI_SUMMARY)]
-
-
-@click.command(cls=WritingCommand, implied=_ci_files)
-@click.argument("plans", nargs=-1, required=True, type=click.Path(path_type=Path))
-@click.option("--version", help="The system's release, or the path of your own build, for all plans.")
-@click.option(
-    "--set", "settings", multiple=True, metavar="KEY=VALUE", help="Override a setting in all plans; repeatable."
-)
-@times_option
-@click.option(
-    "--to",
-    type=click.Path(path_type=Path),
-    default=Path("lab-ci"),
-    show_default=True,
-    help="Folder for junit.xml, summary.md and the reports.",
-)
-@simulated_option
-@out_option
-@offers_simulation(_check_plans)
-@prepared_by(_fetch_version)
-def ci(
-    plans: tuple[Path, ...],
-    version: str | None,
-    settings: tuple[str, ...],
-    times: int,
-    to: Path,
-    simulated: bool,
-    out: Path,
-) -> None:
-    """Run plans as tests of a pipeline: JUnit XML, a summary in Markdown, annotations on GitHub.
-
-    A plan passes if all runs have the verdict in its judge.expect (valid by default); unknown never passes. If that key
-    names a finding, such as lost, one run must have it, as for `lab scenario` and `lab suite`.
-    """
-    options = RunOptions(version=version, settings=settings, simulated=simulated)
-    read = [(file, plan_of(file, options)) for file in plans]
-    names = sorted({plan.name for _, plan in read})
-    refuse_overwriting([Output("--to", to / "reports" / f"{name}.html", RUN_REPORT) for name in names])
-    if not all(plan.simulated for _, plan in read):
-        enter_namespace()
-    with sigterm_as_interrupt():
-        end(*run_ci(read, times, out, to, progress_display(), sys.stdout, os.environ))
-
-
-@click.command(cls=WritingCommand)
-@click.argument("folder", metavar="RUN", type=RunPath(), default="latest")
-@click.option(
-    "--tries",
-    type=click.IntRange(1, 99),
-    default=3,
-    show_default=True,
-    help="If failures are rare: runs that must pass before a smaller plan is rejected.",
-)
-@click.option("--within", metavar="TIME", default="30m", show_default=True, help="Time limit of the search.")
-@click.option(
-    "--jobs", type=click.IntRange(1, 16), default=1, show_default=True, metavar="N", help="Number of parallel runs."
-)
-@click.option(
-    "--to",
-    type=OutputFile(SMALLEST_PLAN),
-    metavar="FILE",
-    help="File for the smallest plan; by default in the run's folder.",
-)
-@click.option(
-    "--out", type=click.Path(path_type=Path), help="Folder for the runs of the search; by default in the run's folder."
-)
-@yes_option
-def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, out: Path | None, yes: bool) -> None:
-    """Find the smallest plan that still fails as a failed run did: fewer faults, less time, fewer clients and nodes.
-
-    A search that was interrupted or reached its time limit continues with the next call. Programs that the plan names
-    start only with your consent: on a terminal, or by --yes.
-    """
-    try:
-        limit = parse_time("--within", within)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--within") from None
-    run = RunDir(require_run(str(folder), RUNS).path.resolve())
-    plan = stored_plan(run)
-    if not plan.simulated:
-        enter_namespace()
-    ask_for_consent(plan, yes=yes)
-    with sigterm_as_interrupt():
-        code, text = shrunk(run.path, out, to, tries, limit, progress_display(), jobs, plan)
-    end(ExitCode(code), text)
