@@ -8,6 +8,7 @@ from typing import Any
 
 from checkers.safe_files import replace_file
 from checkers.text.passwords import has_secret
+from lab.plan.build_paths import with_builds_relative_to
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import short_tables, short_text
@@ -49,7 +50,7 @@ def portable_text(plan: Plan, folder: Path, beside: Collection[Path]) -> str:
     def relative(path: str) -> str:
         return Path(path).name if Path(path) in beside else os.path.relpath(path, folder)
 
-    tables = _fewest_keys(plan)
+    tables = with_builds_relative_to(_fewest_keys(plan), folder)
     if plan.cluster.names_file:
         tables["cluster"]["system"] = relative(plan.cluster.system)
     if plan.load.has_workload_file:

@@ -28,6 +28,7 @@ from lab.plan.plan_keys import property_table
 from lab.plan.planfile import ROCKETMQ_KEYS, stands_for_default_plan
 from lab.plan.promotions import without_promotions
 from lab.plan.settings.assignments import (
+    NODES,
     ROLE_TABLES,
     SETTING_TABLES,
     Assignment,
@@ -37,11 +38,11 @@ from lab.plan.settings.assignments import (
     key_of,
 )
 from lab.plan.settings.declared import Declarations
-from lab.plan.shipped_plans import SHIPPED, find_plan
+from lab.plan.shipped_plans import find_plan
 from lab.plan.spellings import as_meant
 from lab.plan.system_names import OWN_NODES
 from lab.plan.toml_reader import read_source
-from lab.stages.checking.differing_nodes import weakest_group
+from lab.stages.checking.differing_nodes import refuse_incomparable_groups, usual_aim, weakest_group
 from lab.stages.checking.options import RunOptions, apply_options, parse_properties
 from lab.systems.interface.plan_settings import origins_in
 from lab.systems.registry import driver_named
@@ -218,20 +219,28 @@ def _decides(key: str, declared: list[Declarations]) -> bool:
     return any(settings[key].deciding for settings in declared)
 
 
+def with_weakest_group(source: ParsedToml, options: RunOptions) -> ParsedToml:
+    """Return a plan without files, aimed in the same way if options make its nodes differ or choose a group."""
+    if not any(key.startswith(f"{NODES}.") or key == "cluster.aim" for key in parse_properties(options.settings)):
+        return source
+    return replace(source, tables=_aimed(as_meant(source.tables), options, source))
+
+
 def _aimed(tables: dict[str, Any], options: RunOptions, source: ParsedToml) -> dict[str, Any]:
     """Return the tables with faults that all aim at the weakest of several groups. In a plan for a single group,
-    broker-a is no choice among the user's groups, so it means that group, too."""
+    broker-a is no choice among the user's groups, so it means that group, too. Raises PlanError."""
     plan, _ = plan_from_tables(apply_options(tables, options))
     if len(plan.cluster.nodes) < 2:
         return tables
-    aim = plan.cluster.aim or weakest_group(plan)
-    tables["cluster"]["aim"] = aim
     naming = {name: tables[name] for name in _NAMING_NODES if name in tables}
     cluster = _table(source, "cluster")
-    groups = cluster.get("groups", 1 if Path(source.name).is_relative_to(SHIPPED) else None)
-    if groups != 1 or cluster.keys() & {"sizes", "files"} or _FURTHER_GROUP.search(str(naming)):
-        return tables
-    return tables | {name: _renamed(table, aim) for name, table in naming.items()}
+    groups = cluster.get("groups", None if "files" in cluster else 1)
+    is_for_one = groups == 1 and "sizes" not in cluster and not _FURTHER_GROUP.search(str(naming))
+    aim = plan.cluster.aim or (weakest_group(plan) if is_for_one else usual_aim(plan))
+    if not plan.cluster.aim and aim == weakest_group(plan):
+        refuse_incomparable_groups(plan)
+    tables["cluster"] = {**tables.get("cluster", {}), "aim": aim}
+    return tables | {name: _renamed(table, aim) for name, table in naming.items() if is_for_one}
 
 
 def _renamed(value: Any, group: str) -> Any:

@@ -11,7 +11,8 @@ from lab.plan.shipped_plans import find_plan
 from lab.plan.toml_reader import read_source
 from lab.recording.rundir import RunDir
 lazy from lab.cli.options.files_as_plan import refuse_users_files
-lazy from lab.cli.plan_on_files import tables_with_files
+lazy from lab.cli.plan_on_files import tables_with_files, with_weakest_group
+lazy from lab.plan.build_paths import with_located_builds
 lazy from lab.plan.other_system import for_system, with_default_release
 lazy from lab.plan.plan import Plan
 lazy from lab.plan.planfile import stands_for_default_plan
@@ -44,6 +45,8 @@ def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True
     if options.cluster_of_files or options.topic_of_files:
         raise PlanError(CHOICE_WITHOUT_FILES)
     source = for_system(source, options.system)
+    if path is not None and is_trusted:
+        source = with_weakest_group(with_located_builds(source), options)
     if is_trusted and options.version is None:
         options = replace(options, version=_path_of_build(source.tables))
     return _with_options(source.tables, source, options)
@@ -88,5 +91,7 @@ def tables_to_replay(path: Path) -> tuple[Mapping[str, Any], ParsedToml]:
     """Read the tables of the plan that is stored in a run's folder, or of a plan's file. Raises PlanError."""
     if path.is_dir():
         refuse_unplanned(RunDir(path))
-    source = read_source(RunDir(path).plan, folder=path) if path.is_dir() else read_source(find_plan(path))
+        source = read_source(RunDir(path).plan, folder=path)
+    else:
+        source = with_located_builds(read_source(find_plan(path)))
     return source.tables, source

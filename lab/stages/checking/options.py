@@ -10,7 +10,16 @@ from checkers.text.passwords import masked_line
 from lab.errors import PlanError
 from lab.plan.key_overrides import place_in_plan, set_plan_key, typed_value
 from lab.plan.plan import ClusterTable
-from lab.plan.settings.assignments import NODES, SETTING_TABLES, Layer, Origin, Slot, slot_of
+from lab.plan.settings.assignments import (
+    NODES,
+    ROLE_TABLES,
+    SETTING_TABLES,
+    Layer,
+    Origin,
+    Slot,
+    assignments_in,
+    slot_of,
+)
 from lab.plan.spellings import as_meant
 from lab.plan.system_names import system_named
 from lab.systems.driver import Choices, Driver
@@ -188,6 +197,8 @@ def set_value(tables: dict[str, Any], key: str, value: object) -> None:
     """Give a setting this value in the tables of a plan, in place of all its values there, whatever their spelling.
     `key` may also be a key of the plan itself, such as ``cluster.promote_as``."""
     if place := place_in_plan(tables, key):
+        if place[0] in ("broker", *ROLE_TABLES):
+            _drop_values_of_nodes(tables, place[0], place[-1])
         set_plan_key(tables, place, value)
         return
     driver = _driver_in(tables)
@@ -195,6 +206,16 @@ def set_value(tables: dict[str, Any], key: str, value: object) -> None:
         del tables[table][replaced_key]
     table, own_key = _slot_of_setting(driver, key)
     _table(tables, table)[own_key] = value
+
+
+def _drop_values_of_nodes(tables: dict[str, Any], table: str, key: str) -> None:
+    """Remove a setting from [nodes] for all nodes that one of RocketMQ's tables configures."""
+    name_of = _driver_in(tables).declared_settings().name_of
+    for own in assignments_in({NODES: _table(tables, NODES)} if NODES in tables else {}):
+        role = own.node.partition("-")[0]
+        configuring = (role, "master" if own.node.endswith("-0") else "slave") if role == "broker" else (role,)
+        if own.slot and table in configuring and name_of(own.key) == name_of(key):
+            del tables[NODES][own.slot[1]]
 
 
 def _slot_of_setting(driver: Driver, key: str) -> Slot:

@@ -43,9 +43,9 @@ def on_built_in_broker(of_apache: Configuration) -> Configuration:
     for (table, key), text in defaults.items():
         tables.setdefault(table, {})[key] = text
     conditions = [f"The built-in broker stands in for RocketMQ {plan.cluster.version}, and has its defaults."]
-    if given := [
+    if given := dict.fromkeys(  # the line of one node's file may also give the common value
         f"{one.key}={shown_text(apaches, one.key, one.text)} ({one.origin})" for one in lacking if one.is_given
-    ]:
+    ):
         conditions.append(printable(f"It does not model these settings, and runs without them: {', '.join(given)}."))
     return replace(
         of_apache,

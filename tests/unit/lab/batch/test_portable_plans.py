@@ -12,7 +12,7 @@ from lab.batch.portable_plans import portable_text, store_portable
 from lab.batch.rounded_times import rounder
 from lab.batch.same_failure import Ending
 from lab.batch.shrinking import Shrinking
-from lab.cli.options.plan_with_options import plan_of
+from lab.cli.options.plan_with_options import plan_of, tables_to_replay, tables_to_run
 from lab.plan.planfile import build_plan, write_plan
 from lab.stages.checking.checked_plan import check_plan
 from lab.stages.checking.options import RunOptions
@@ -75,6 +75,27 @@ def test_another_file_of_the_same_name_is_neither_replaced_nor_used(tmp_path, pl
     store_portable(tmp_path / "out/small.toml", plan_with_check)
     (used,) = plan_of(tmp_path / "out/small.toml", RunOptions()).files
     assert (other.read_text(), Path(used).read_text()) == ("other", CHECK)
+
+
+@pytest.mark.parametrize("is_absolute", [True, False])
+def test_a_build_is_named_relative_to_the_plan_and_found_from_any_folder(tmp_path, monkeypatch, is_absolute):
+    (build := tmp_path / "builds/mine").mkdir(parents=True)
+    monkeypatch.chdir(tmp_path)
+    path = str(build) if is_absolute else "builds/mine"
+    tables = {
+        "cluster": {"system": "rocketmq", "version": path},
+        "load": {"client": "java", "client_version": path},
+        "fault": [
+            {"kind": f"roll,version={path}", "at": "1s"},
+            {"kind": "roll", "at": "9s", "options": {"version": path}},
+        ],
+    }
+    store_portable(file := tmp_path / "runs/one/small.toml", build_plan(tables, "test"))
+    assert file.read_text().count("../../builds/mine") == 4
+    monkeypatch.chdir(build.parent)
+    for read, _ in (tables_to_run(file, RunOptions()), tables_to_replay(file)):
+        assert str(read).count("./mine") == 4
+        assert ".." not in str(read)
 
 
 class NeedsShortPause:

@@ -89,9 +89,67 @@ def test_a_loss_in_the_synchronous_pair_breaks_its_promise():
 
 def test_a_fault_that_names_no_group_hits_the_weakest():
     write_pairs(SYNC, ASYNC)
-    Path("mine.toml").write_text('time_limit = "10s"\n' + KILL.format("slave") + KILL.format("broker-a/slave"))
+    Path("mine.toml").write_text('time_limit = "10s"\n' + KILL.format("slave"))
     lab("run", "mine.toml", "conf", *LIGHT, "--seed", "1")
-    assert [fault["targets"] for fault in verdict_of(last_run())["faults"]] == [["broker-b-1"], ["broker-a-1"]]
+    assert [fault["targets"] for fault in verdict_of(last_run())["faults"]] == [["broker-b-1"]]
+
+
+@pytest.mark.parametrize(
+    ("cluster", "files", "settings", "aim"),
+    [
+        ("", CONF, (), "broker-b"),
+        ('files = "conf"\ngroups = 1', None, (), "broker-b"),
+        ('files = "conf"', None, (), "broker-a"),
+        ("groups = 2", CONF, (), "broker-a"),
+        (
+            "",
+            None,
+            ("cluster.groups=2", "brokerRole=SYNC_MASTER", "nodes.broker-b-0.brokerRole=ASYNC_MASTER"),
+            "broker-b",
+        ),
+    ],
+)
+def test_the_faults_of_one_experiment_hit_the_same_group(cluster, files, settings, aim):
+    write_pairs(SYNC, ASYNC)
+    Path("mine.toml").write_text(f"[cluster]\n{cluster}\n" + KILL.format("slave") + KILL.format("broker-a/master"))
+    plan = checked("mine.toml", files, settings=settings).plan
+    assert (plan.cluster.aim, plan.fault[1].kind) == (aim, f"kill:{aim}/master")
+
+
+def test_groups_that_are_weak_in_different_ways_need_an_aim_if_the_faults_can_harm_both():
+    write_pairs(SYNC, ASYNC + "flushDiskType=SYNC_FLUSH\n")
+    with pytest.raises(PlanError, match="broker-b and broker-a are weak in different ways"):
+        checked("power-then-disk")
+    assert checked("power-then-disk", settings=("cluster.aim=broker-a",)).plan.cluster.aim == "broker-a"
+
+
+def test_of_groups_with_the_same_promise_the_one_with_a_weak_slave_is_aimed_at():
+    write_pairs(*[SYNC + "flushDiskType=SYNC_FLUSH\n"] * 2)
+    with (CONF / "a-s.properties").open("a") as file:
+        file.write("flushDiskType=SYNC_FLUSH\n")
+    assert checked("power-then-failover").plan.cluster.aim == "broker-b"
+
+
+@pytest.mark.parametrize(
+    ("plan", "cluster", "strong", "weak"),
+    [
+        ("isolate-master", {"mode": "controller"}, "allAckInSyncStateSet=true", "allAckInSyncStateSet=false"),
+        ("kill-restart", {}, "brokerRole=ASYNC_MASTER", "transientStorePoolEnable=true"),
+    ],
+)
+def test_the_weakest_group_on_apaches_servers(plan, cluster, strong, weak):
+    nodes = [f"broker-a-0.{strong}", f"broker-b-0.{weak}"]
+    nodes += [text.replace("-0.", "-1.") for text in nodes if cluster]
+    settings = ("cluster.groups=2", "inSyncReplicas=" + ("1" if cluster else "2"), *(f"nodes.{text}" for text in nodes))
+    options = RunOptions(system="rocketmq", version="5.5.1", replicas=2, settings=settings, **cluster)
+    assert plan_of_tables(*tables_to_run(Path(plan), options)).cluster.aim == "broker-b"
+
+
+@pytest.mark.parametrize(("table", "left"), [("master", ["broker-a-1"]), ("slave", ["broker-a-0"]), ("broker", [])])
+def test_an_option_for_a_role_replaces_the_values_of_its_nodes(table, left):
+    Path("mine.toml").write_text("".join(f'[nodes.broker-a-{n}]\nflushDiskType = "SYNC_FLUSH"\n' for n in (0, 1)))
+    plan = checked("mine.toml", None, settings=(f"{table}.flushDiskType=ASYNC_FLUSH",)).plan
+    assert [*plan.nodes] == [f"{node}.flushDiskType" for node in left]
 
 
 @pytest.mark.parametrize(
