@@ -19,6 +19,7 @@ from lab.plan.plan import SEED_COUNT, Plan
 from lab.recording.rundir import RunDir
 from lab.show import Show
 from lab.stages.foreign_programs import render_before_batch
+from lab.stages.results.footnotes import footnotes_of
 from lab.stages.results.outcome import Outcome
 from lab.stages.results.stored_comparisons import COMPARED
 
@@ -74,7 +75,8 @@ def replay(
         for outcome in outcomes
     ]
     rate = Counter(outcome.verdict for outcome in outcomes)
-    keys = {"times": times, "rate": rate, "runs": runs, "simulated": plan.simulated}
+    footnotes = footnotes_of((f"run {number}", outcome) for number, outcome in enumerate(outcomes, 1))
+    keys = {"times": times, "rate": rate, "runs": runs, "simulated": plan.simulated, **footnotes.to_json()}
     page = out / f"{plan.name}{COMPARED}{short_digest(f'{plan_digest(plan)} {times}')}.html"
     publish(result, page, **keys)
     return result.exit_code, render_json(result, **keys) if as_json else render_screen(result, page)

@@ -16,7 +16,7 @@ from lab.batch.table.layout import is_same_key
 from lab.batch.table.result import BatchResult, CellResult, Standing, whole_range
 from lab.plan.judge_table import LOST
 from lab.stages.results.expectation import unmet_text
-from lab.stages.results.outcome import Outcome
+from lab.stages.results.outcome import Outcome, down_part
 
 CELLS_NAMED: Final = 4
 LEAST_RATIO: Final = 1.1
@@ -24,6 +24,7 @@ LEAST_RATIO: Final = 1.1
 _BY_CHANCE: Final = (WarningKind.MACHINE, WarningKind.ROUTE_POLL)
 """With these warnings, a time may differ for a reason that is not the cell's."""
 _CHANGES_NAMED: Final = 2
+_TESTED: Final = "That lost nothing in these runs."
 
 Cells = Sequence[CellResult]
 
@@ -206,7 +207,7 @@ def _reads(scope: Scope) -> Iterator[str]:
         results = [one.linearizable for cell in failed for one in cell.outcomes if one.linearizable]
         allowed = ", which breaks no guarantee" * all(one.is_allowed for one in results if one.anomalies)
         yield f"not linearizable in {scope.named(failed)}{allowed}"
-    elif passed := [cell for cell in cells if cell.linearizable(READS).keys() == {YES}]:
+    elif passed := [cell for cell in cells if cell.linearizable(READS)[YES] == cell.run_count]:
         yield f"linearizable in {scope.named(passed)}"
     elif cells:
         yield "it is unknown whether they were linearizable"
@@ -227,7 +228,9 @@ def _times(scope: Scope) -> Iterator[str]:
             yield text + ", which may be chance" * (not all(is_clearly_higher(DOWNTIME, one, best) for one in slower))
     elif longest := _longest_text(cells):
         has_waited = any(cell.has_remark(WarningKind.FAULT_LENGTH) for cell in cells)
-        yield f"sends were down {longest}" + ", in some runs until the lab ended the fault" * has_waited
+        is_partial = down_part(one for cell in cells for run in cell.measured_runs for one in run.outcome.downtimes)
+        text = f"sends were down {longest}" + " in part of the cluster" * bool(is_partial)
+        yield text + ", in some runs until the lab ended the fault" * has_waited
     for figure, words in ((MEDIAN, "answered more slowly"), (P99, "had a higher p99")) if is_ranked else ():
         best, slower = _behind(figure, cells)
         if best and (slower := [cell for cell in slower if is_clearly_higher(figure, cell, best)]):
@@ -282,7 +285,8 @@ def cells_with_shorter_faults(cells: Cells) -> list[CellResult]:
 def _changes(result: BatchResult) -> Iterator[str]:
     """Yield what to change against the losses, whether these runs have tested that, and what it costs."""
     if result.recommendation and result.recommended:
-        yield f"{result.recommendation.text} That lost nothing in these runs."
+        tested = "These runs tested that only with your changes to the plan." if result.is_plan_changed else _TESTED
+        yield f"{result.recommendation.text} {tested}"
         return
     advised = [cell for cell in result.cells if cell.advice and not cell.is_settled]
     clusters = _grouped(advised, lambda cell: cell.cluster or cell.label)
@@ -292,7 +296,7 @@ def _changes(result: BatchResult) -> Iterator[str]:
         use = f"{'For' if number else 'for'} {name}, use" if has_several else "use"
         yield f"{use} {listed(remedy.phrases()).replace('`', '')}."
         yield _trial_text(remedy, cells, [own for own in result.columns.values() if own[0].cluster == name])
-        yield from filter(None, dict.fromkeys(cell.advice.drawback for cell in cells))
+        yield from dict.fromkeys(text for cell in cells for text in cell.drawbacks)
     if advised:
         return
     if any(cell.lost and not cell.is_settled for cell in result.cells):
@@ -306,7 +310,8 @@ def _is_safe(cell: CellResult) -> bool:
 
 
 def _trial_text(remedy: Remedy, losing: Cells, columns: Sequence[Cells]) -> str:
-    """Return whether a column has survived with the remedy, or with a part of it that a losing cell lacks."""
+    """Return whether a column has survived the faults of the losing cells with the remedy, or with a part of it that
+    one of them lacks."""
 
     def lacking(cell: CellResult) -> set[str]:
         settings = [*cell.settings.items(), *cell.values.items()]
@@ -316,13 +321,18 @@ def _trial_text(remedy: Remedy, losing: Cells, columns: Sequence[Cells]) -> str:
             if not any(is_same_key(key.removeprefix("--"), own) and value == text for own, text in settings)
         }
 
-    safe = (cells[0] for cells in columns if all(cell.has_survived for cell in cells))
+    def faults(cells: Cells) -> set[str]:
+        return {fault.spec for cell in cells for run in cell.measured_runs for fault in run.outcome.faults}
+
+    if failed := [cells[0].column for cells in columns if not lacking(cells[0]) and any(one.lost for one in cells)]:
+        return f"With that, {joined(failed, CELLS_NAMED)} still lost messages."
+    safe = (own[0] for own in columns if all(cell.has_survived for cell in own) and faults(losing) <= faults(own))
     best = min(safe, key=lambda cell: len(lacking(cell)), default=None)
     if best is None or not any(lacking(best) < lacking(cell) for cell in losing):
         return "These runs did not test that."
     if untested := listed(sorted(lacking(best))):
         return f"{best.column} lost nothing in these runs, which did not test {untested}."
-    return "That lost nothing in these runs."
+    return _TESTED
 
 
 @dataclass(frozen=True, slots=True)

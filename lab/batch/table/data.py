@@ -47,7 +47,7 @@ def render_json(result: BatchResult, **further: Any) -> str:
         **result.footnotes.to_json(),
         "cells": [_cell_json(result, cell) for cell in result.cells],
     }
-    return json.dumps(further | whole, indent=1)
+    return json.dumps(whole | further, indent=1)
 
 
 def _cell_json(result: BatchResult, cell: CellResult) -> dict[str, Any]:

@@ -24,6 +24,7 @@ from checkers.document.blocks import (
 )
 from checkers.document.markdown import to_markdown
 from checkers.document.terminal import screen_width, to_terminal
+from checkers.results.reasons import SentenceKind, texts_of
 from checkers.results.result_warnings import SharedWarning, WarningKind
 from checkers.safe_files import replace_file
 from checkers.text.formatting import listed, many
@@ -154,17 +155,21 @@ def _remarks(result: BatchResult) -> list[SharedWarning]:
 def _remark_text(result: BatchResult, shared: SharedWarning) -> Text:
     """Return a remark with its cells. If these are all of a column, it names only that."""
     columns = {name: {cell.label for cell in cells} for name, cells in result.columns.items() if name}
-    labels = f" ({listed(shared.grouped(columns).labels)})"
-    return shared.remark.text, Span(labels * (not shared.concerns_all), is_minor=True)
+    labels = Span(f"({listed(shared.grouped(columns).labels)})", is_minor=True)
+    return shared.remark.text if shared.concerns_all else (shared.remark.text, " ", labels)
 
 
 def _causes(result: BatchResult, folder: Path) -> Iterator[Block]:
-    for cause in causes(result.cells):
+    """Yield each cause with its advice. A plan that has not ended as expected has its own, since it needs a repair."""
+    unexpected = [cell for cell in result.cells if cell.state and not cell.is_settled]
+    groups = [*([cell] for cell in unexpected), [cell for cell in result.cells if cell not in unexpected]]
+    for cause in (cause for cells in groups for cause in causes(cells)):
         first, *others = cause.cells
         report = report_link(first.label, first.report or cause.outcome.report, folder)
-        alike = f" The same happened in {listed(cell.label for cell in others)}." * bool(others)
+        alike = f" The runs of {listed(cell.label for cell in others)} failed alike." * bool(others)
         yield Paragraph((report, f": {cause.outcome.cause}{alike}"))
-        yield Items([*cause.outcome.edits, *(("Try ", Code(command)) for command in cause.outcome.advice)])
+        commands = (("Try ", Code(command)) for command in cause.outcome.advice)
+        yield Items([*cause.outcome.edits, *commands, *texts_of(cause.outcome.sentences_of(SentenceKind.DRAWBACK))])
 
 
 def _runs(result: BatchResult, folder: Path) -> Iterator[Block]:

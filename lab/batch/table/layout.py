@@ -147,7 +147,9 @@ def _fields(result: BatchResult, folder: Path | None) -> list[Field]:
     add("settings allow loss", lambda cell: {True: YES, False: NO, None: ""}[cell.allows_loss])
     add(f"lost on {result.stored_servers}, measured earlier", _stored_text, is_main=True)
     for name in dict.fromkeys(name for cell in cells for name in cell.facts):
-        fields[name] = Field(name, [cell.facts.get(name) or NOTHING for cell in cells])
+        texts = [cell.facts.get(name) or NOTHING for cell in cells]
+        is_link = any(isinstance(text, Link) for text in texts)  # a terminal would break its path
+        fields[name] = Field(name, texts, is_main=folder is not None or not is_link)
     return [one for one in fields.values() if any(text != NOTHING for text in one.texts)]
 
 
@@ -223,13 +225,14 @@ def _linearizable_text(subject: str, cell: CellResult) -> Text:
     is_allowed = all(one is not None and (one.is_allowed or not one.anomalies) for one in results)
     tone: Tone = ("unpromised" if is_allowed else "invalid") if answers[NO] else "unknown"
     text = _answers_text(answers, cell) + " (allowed)" * bool(answers[NO] and is_allowed)
-    return Span(text, "valid" if answers.keys() == {YES} else tone)
+    return Span(text, "valid" if answers[YES] == cell.run_count else tone)
 
 
 def _answers_text(answers: Counter[str], cell: CellResult) -> str:
-    """Return ``yes`` if all runs agree, and else a text such as ``no in 1 of 5 runs``."""
+    """Return ``yes`` if all runs say so, and else a text such as ``no in 1 of 5 runs``. Undecided runs count, too."""
     worst = min(answers, key=lambda answer: (answer != NO, answer == YES), default="")
-    return worst if len(answers) <= 1 or cell.failover else f"{worst} in {answers[worst]} of {answers.total()} runs"
+    is_whole = answers[worst] in (0, cell.run_count) or (cell.failover and worst != YES)
+    return worst if is_whole else f"{worst} in {answers[worst]} of {cell.run_count} runs"
 
 
 def _stored_text(cell: CellResult) -> Text:

@@ -10,6 +10,7 @@ from typing import Final
 
 from checkers.declarations.remedy import Remedy, combined
 from checkers.document.blocks import Block, Text
+from checkers.results.reasons import SentenceKind
 from checkers.results.result_warnings import ResultWarning, WarningKind, shared_warnings
 from checkers.results.summary import Interval
 from lab.batch.comparison.guarantee import Guarantee
@@ -96,6 +97,11 @@ class CellResult:
         return [run.outcome for run in self.runs]
 
     @property
+    def run_count(self) -> int:
+        """How many runs it has, with the missing ones."""
+        return len(self.runs) + self.missing_runs
+
+    @property
     def verdict(self) -> str:
         """The worst verdict of its runs. A missing run is unknown."""
         verdicts = {outcome.verdict for outcome in self.outcomes}
@@ -106,7 +112,7 @@ class CellResult:
     @property
     def rate(self) -> str:
         """Its verdict, or how often each occurred if they differ: ``invalid 3 of 20, valid 17 of 20``."""
-        counts, total = Counter(outcome.verdict for outcome in self.outcomes), len(self.runs) + self.missing_runs
+        counts, total = Counter(outcome.verdict for outcome in self.outcomes), self.run_count
         if self.failover is not None or total in counts.values():
             return self.verdict
         return ", ".join(f"{one} {counts[one]} of {total}" for one in _WORST_FIRST if counts[one]) or "not run yet"
@@ -189,6 +195,13 @@ class CellResult:
         return combined(cause.remedy for cause in causes) if self.remedy is None else self.remedy
 
     @property
+    def drawbacks(self) -> list[str]:
+        """What its advice costs, or needs besides."""
+        losing = (outcome for outcome in self.outcomes if outcome.lost)
+        of_runs = (one.text for outcome in losing for one in outcome.sentences_of(SentenceKind.DRAWBACK))
+        return [*filter(None, (self.advice.drawback, *of_runs))]
+
+    @property
     def remarks(self) -> list[ResultWarning]:
         """What limits it and its runs."""
         return [*(warning for outcome in self.outcomes for warning in outcome.remarks), *self.notes]
@@ -250,6 +263,8 @@ class BatchResult:
     """Those of the cells' stored results, with their release."""
     recommendation: Recommendation | None = None
     """The manual's, whatever these runs show."""
+    is_plan_changed: bool = False
+    """Whether options have changed the cell that tries the `recommendation`."""
 
     @property
     def runs(self) -> list[Run]:

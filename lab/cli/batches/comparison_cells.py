@@ -86,6 +86,14 @@ def stored_cells(path: Path, drafts: Sequence[Draft], results: StoredResults) ->
     return [results.cells.get(label) for label in labels]
 
 
+def is_changed(path: Path, drafts: Sequence[Draft], options: RunOptions, name: str) -> bool:
+    """Return whether options have changed more of the plan's further cell with this name than its programs."""
+    programs = {key: getattr(options, key) for key in ("system", "version", "client", "client_version", "simulated")}
+    unchanged, _ = cell_drafts(path, RunOptions(**programs), ())
+    tables = [_deciding_tables(draft) for draft in unchanged if draft.combination.name == name]
+    return any(_deciding_tables(draft) not in tables for draft in drafts if draft.combination.name == name)
+
+
 def _deciding_tables(draft: Draft) -> dict[str, Any]:
     return {key: value for key, value in draft.tables.items() if key not in ("seed", "simulated")}
 

@@ -25,7 +25,7 @@ from lab.batch.suite_cells import Cell, render_outcome
 from lab.batch.table.data import publish, render_csv, render_json
 from lab.batch.table.documents import render_screen
 from lab.batch.table.result import BatchResult, CellResult
-from lab.cli.batches.comparison_cells import cell_drafts, errors_of, settings_in_force, stored_cells
+from lab.cli.batches.comparison_cells import cell_drafts, errors_of, is_changed, settings_in_force, stored_cells
 from lab.cli.console import enter_namespace
 from lab.cli.options.compared_by_plan import varied_by_plan
 from lab.cli.options.comparison_options import ComparisonOptions
@@ -121,6 +121,7 @@ def run_comparison(
         has_equal_faults=has_equal_faults,
         stored_servers=shipped.servers if shipped else "",
         recommendation=shipped.recommendation if shipped else None,
+        is_plan_changed=bool(path and shipped and is_changed(path, drafts, options, shipped.recommendation.cell)),
     )
     keys = {"plan": plan.name, "seeds": seeds}
     if dry_run:

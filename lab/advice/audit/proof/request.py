@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from checkers.document.blocks import Block, Paragraph, Section, Table
 from checkers.safe_files import replace_file
+from checkers.text.formatting import joined
 from lab.advice.audit.proof.costs import add_queue_counts, cost_of, worst_first
 from lab.advice.audit.proof.failure_domains import (
     PROMOTION_S,
@@ -84,11 +85,13 @@ def prove_and_report(
     proven = sorted(prove(domains, request, progress_display()), key=lambda pair: worst_first(pair[1]))
     costs = [cost for _, cost in proven]
     helped = (f"for {cost['thing']}: {cost['helps']}. These runs did not test that." for cost in costs if cost["helps"])
+    errors = [finding.problem for finding in findings if finding.is_error and not finding.is_accepted]
     result = BatchResult(
         "What fails together",
         [cell for cell, _ in proven],
         "failure",
         change=next(helped, ""),
+        doubts=[f"Apart from these runs, the audit finds: {joined(errors, 2)}."] if errors else [],
         limits=limits,
         appendix=about_cluster(cluster, findings),
     )

@@ -8,6 +8,7 @@ from xml.etree import ElementTree
 import pytest
 from click.testing import CliRunner
 
+from checkers.results.result_warnings import ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.batch import repeated_runs
 from lab.batch.ci import annotation, pipeline_result, plan_result, run_ci
@@ -72,7 +73,8 @@ def test_summary_and_junit_have_figures_cause_advice_and_report_of_a_failed_plan
                    advice=("lab run x",), folder="run", report="run/report.html")  # fmt: skip
     outcomes = iter([ended("valid"), lost, ended("valid")])
     monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: next(outcomes))
-    run_ci([(Path("kill.toml"), Plan(name="kill"))], 3, tmp_path, Path("lab-ci"), Silent(), io.StringIO(), {})
+    plans = [(Path("kill.toml"), Plan(name="kill"))]
+    assert "reports/" not in run_ci(plans, 3, tmp_path, Path("lab-ci"), Silent(), io.StringIO(), {})[1]
     summary = Path("lab-ci/summary.md").read_text()
     assert dict(zip(*markdown_table(summary), strict=True)) == {
         "plan": "kill",
@@ -87,6 +89,23 @@ def test_summary_and_junit_have_figures_cause_advice_and_report_of_a_failed_plan
     case = ElementTree.parse("lab-ci/junit.xml").getroot()[0][0]
     assert "report: lab-ci/reports/kill.html" in case.find("failure").text
     assert case.find("system-out").text == "[[ATTACHMENT|lab-ci/reports/kill.html]]"
+
+
+def test_the_summary_has_the_own_cause_and_remark_of_plans_that_failed_alike():
+    def too_slow(name):
+        remarks = (ResultWarning(WarningKind.CAVEAT, f"Of {name}."),)
+        outcome = Outcome("invalid", why=(f"{name} was slow.",), other_failures={"lost": ("rto",)}, remarks=remarks)
+        return plan_result(Plan(name=name), [outcome])
+
+    summary = render_markdown(pipeline_result([too_slow("a"), too_slow("b")]), Path())
+    assert [text for text in ("a was slow.", "b was slow.", "Of b. (b)") if text not in summary] == []
+
+
+def test_the_json_of_a_replay_names_the_run_that_a_remark_concerns(monkeypatch, tmp_path):
+    outcomes = iter([Outcome("valid"), Outcome("valid", remarks=(ResultWarning(WarningKind.MACHINE, "Stalled."),))])
+    monkeypatch.setattr(LocalExecutor, "_carry_out", lambda *_: next(outcomes))
+    (remark,) = json.loads(replay(Plan(), 2, tmp_path, Silent(), as_json=True)[1])["typed_remarks"]
+    assert (remark["labels"], remark["concerns_all"]) == (["run 2"], False)
 
 
 def test_the_screen_says_why_a_plan_with_its_expected_loss_has_failed():

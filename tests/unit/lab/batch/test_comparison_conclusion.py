@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 from click.testing import CliRunner
@@ -11,16 +12,20 @@ from checkers.declarations.claims import Claims
 from checkers.declarations.vendor_differences import VendorDifferences
 from checkers.explanation.warnings.run_warnings import NO_FAILOVER
 from checkers.results.fault_row import Period
+from checkers.results.reasons import Sentence, SentenceKind
 from checkers.results.result_warnings import Figure, ResultWarning, WarningKind
 from checkers.results.summary import Cause
 from lab.batch.comparison.guarantee import Guarantee
 from lab.batch.comparison.stored_results import Recommendation, StoredCell
+from lab.batch.partitions.outages import CutEffects
 from lab.batch.table.answer import cells_with_shorter_faults, conclusion, is_clearly_higher
 from lab.batch.table.data import publish, render_json
 from lab.batch.table.documents import render_page, render_screen
-from lab.batch.table.figures import DOWNTIME, MEDIAN, P99
+from lab.batch.table.figures import DOWNTIME, MEDIAN, P99, Run
 from lab.batch.table.result import Standing
+from lab.cli.batches.comparison_cells import cell_drafts, is_changed
 from lab.cli.main import main
+from lab.stages.checking.options import RunOptions
 from lab.stages.results.outcome import Fault, Outcome
 from lab.stages.results.stored_comparisons import comparison_page
 from tests.batch_results import cell, comparison, flat, page_text, screen_table
@@ -128,11 +133,53 @@ def test_the_screen_has_each_cause_once_and_the_page_has_each_run():
         (VALID, {"copies": "1"}, "These runs did not test that."),
         (replace(VALID, verdict="unknown"), {"copies": "2", "sync": "on"}, "These runs did not test that."),
         (replace(VALID, faults=()), {"copies": "2", "sync": "on"}, "These runs did not test that."),
+        (replace(VALID, faults=(Fault(kind="clock"),)), {"copies": "2", "sync": "on"}, "These runs did not test that."),
+        (losing(1), {"copies": "2", "sync": "on"}, "With that, key=b still lost messages."),
     ],
 )
 def test_advice_is_called_tested_only_if_a_cell_has_survived_with_it(other, settings, words):
     result = comparison(cell(losing(5, copies="2", sync="on")), cell(other, value="b", settings=settings))
     assert conclusion(result).endswith(f"Change: use copies=2 and sync=on. {words}")
+
+
+def test_advice_comes_with_its_drawback():
+    lost = losing(5, copies="2")
+    drawback = Sentence(SentenceKind.DRAWBACK, "Sends may stop.")
+    lost = replace(lost, why=(lost.reason, drawback.text), sentences=(drawback,))
+    assert conclusion(comparison(cell(lost))).endswith("not test that. Sends may stop.")
+
+
+@pytest.mark.parametrize("part", ["", "only broker-a"])
+def test_the_answer_says_if_the_longest_outage_hit_only_a_part(part):
+    with patch("lab.batch.table.answer.down_part", return_value=part):
+        assert ("in part" in conclusion(comparison(cell(replace(VALID, rto_s=(3, 3)))))) is bool(part)
+
+
+@pytest.mark.parametrize(
+    ("options", "is_tested"),
+    [
+        ({"simulated": True, "seed": 4}, True),
+        ({"system": "rocketmq", "client": "java"}, True),
+        ({"namesrvs": 1}, False),
+    ],
+)
+def test_the_manuals_recommendation_is_called_tested_only_if_its_cell_is_unchanged(options, is_tested):
+    path, options = Path("which-mode"), RunOptions(**options)
+    changed = is_changed(path, cell_drafts(path, options, ())[0], options, "two pairs")
+    advised = Recommendation("two pairs", "Run two pairs.")
+    result = comparison(cell(VALID, name="two pairs"), recommendation=advised, is_plan_changed=changed)
+    assert ("That lost nothing" in conclusion(result)) is is_tested
+
+
+@pytest.mark.parametrize(
+    ("verdict", "missing", "text"),
+    [("valid", 0, "yes"), ("unknown", 0, "yes in 1 of 2 runs"), ("valid", 1, "yes in 2 of 3 runs")],
+)
+def test_reads_are_called_linearizable_only_for_the_runs_that_show_it(verdict, missing, text):
+    one = cell(VALID, replace(VALID, verdict=verdict), missing_runs=missing, cut=CutEffects(VALID))
+    with patch.object(Run, "linearizable", {"reads": "yes"}):
+        assert ["linearizable reads", text] in screen_table(render_screen(comparison(one), None, 200))
+        assert ("Reads: linearizable" in conclusion(comparison(one))) is (text == "yes")
 
 
 def test_the_advice_for_one_system_is_not_mixed_with_that_for_another():

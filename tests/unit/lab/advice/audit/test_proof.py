@@ -102,6 +102,7 @@ def test_a_proof_says_if_it_did_not_run_on_apaches_servers(tmp_path: Path, monke
     for options, is_marked in (((), True), (("--system", "rocketmq", "--version", "5.3.3"), False)):
         output = CliRunner().invoke(main, ["audit", str(AUDITED / "one-room.toml"), "--prove", *options]).output
         assert "room a" in output.partition("What fails together")[2]
+        assert "Apart from these runs, the audit finds" in output
         assert ("the built-in brokers" in " ".join(output.split())) is is_marked
 
 
