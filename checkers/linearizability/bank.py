@@ -97,7 +97,7 @@ class _Balances:
         """Return the sum of each read's balances, None if one of them is negative."""
         sums = np.zeros(len(self.results), self._held.dtype)
         np.add.at(sums, self._read_numbers, self._held)
-        totals: list[int | None] = sums.tolist()
+        totals: list[int | None] = [*sums.tolist()]
         for number in self._read_numbers[self._held < 0].tolist():
             totals[number] = None
         return totals
