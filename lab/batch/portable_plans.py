@@ -50,7 +50,7 @@ def portable_text(plan: Plan, folder: Path, beside: Collection[Path]) -> str:
     def relative(path: str) -> str:
         return Path(path).name if Path(path) in beside else os.path.relpath(path, folder)
 
-    tables = with_builds_relative_to(_fewest_keys(plan), folder)
+    tables = with_builds_relative_to(_fewest_keys(plan), folder) | {"caveats": None}
     if plan.cluster.names_file:
         tables["cluster"]["system"] = relative(plan.cluster.system)
     if plan.load.has_workload_file:

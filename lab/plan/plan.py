@@ -485,6 +485,13 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             {"nodes.broker-b-0.brokerRole=ASYNC_MASTER": "broker-b.properties:5"},
         ),
     ] = {}
+    caveats: Annotated[
+        tuple[str, ...],
+        key_doc(
+            "added by a run: how its cluster differs from your files, which each result repeats",
+            ["The built-in broker stands in for RocketMQ 5.5.1, and has its defaults."],
+        ),
+    ] = ()
     written: WrittenKeys = WrittenKeys()
 
     def sets(self, path: str) -> bool:

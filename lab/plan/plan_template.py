@@ -31,7 +31,7 @@ COMMENTED_KEYS: Final[Mapping[str, Mapping[str, Any]]] = {
     "judge": {"bounds": {"rto_s": 10}},
 }
 """Keys that a new plan has as comments. All of them can be used together."""
-OMITTED: Final = ("broker", "role", "nodes", *ROLE_TABLES, "versions", "origins")
+OMITTED: Final = ("broker", "role", "nodes", *ROLE_TABLES, "versions", "origins", "caveats")
 """Tables that are not listed key by key: those of properties, which `MORE` explains, and what a run adds by itself."""
 MORE: Final = """\
 #[[fault]]                     # another one, as many as there is time for

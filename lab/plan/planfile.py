@@ -125,6 +125,7 @@ def _long_tables(plan: Plan, *, is_complete: bool = False) -> dict[str, Any]:
         tables["cluster"] |= {key: None for key in ROCKETMQ_KEYS if tables["cluster"][key] == defaults[key]}
     tables["cluster"] |= {key: tables["cluster"][key] or None for key in _RARE_KEYS}
     tables["files"] = tables["files"] or None
+    tables["caveats"] = tables["caveats"] or None
     tables["from_experiment"] = plan.from_experiment or None
     tables["save_cpu"] = plan.save_cpu or None
     return dict(_without_none(tables if plan.aging != Plan().aging else tables | {"aging": None}))

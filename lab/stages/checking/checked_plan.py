@@ -15,6 +15,7 @@ from typing import Any, Final, final
 import msgspec
 from msgspec.structs import replace
 
+from checkers.text.escaping import printable
 from lab.errors import LabBugError, NotSurveyedError, SetupError
 from lab.plan.duration import Duration
 from lab.plan.fault_pace import interval_remarks
@@ -22,7 +23,7 @@ from lab.plan.mistakes import Mistake, ParsedToml, independent_mistakes, refusal
 from lab.plan.plan import DIGEST_KEY, LONGEST_WAIT, WORKLOAD_DIGEST_KEY, Plan
 from lab.plan.plan_from_tables import plan_from_tables, times_without_unit
 from lab.plan.planfile import REQUIRED_BY_CLIENTS, with_located_system
-from lab.plan.settings.assignments import Layer, Origin, Origins, Slot
+from lab.plan.settings.assignments import Layer, Origin, Origins, Slot, assignments_in
 from lab.plan.settings.resolved import Resolved
 from lab.plan.settings.sentences import shadowed_sentences
 from lab.plan.spellings import as_meant
@@ -124,7 +125,16 @@ def plan_of_tables(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
     # With the digest that a stored plan has, the checks would take its system file for loaded, and call it.
     versions = {name: version for name, version in plan.versions.items() if name != DIGEST_KEY}
     refuse_mistakes(replace(plan, versions=versions), unread, source, tables)
-    return plan
+    plan = _with_caveats(plan, source)
+    if not plan.nodes:
+        return plan
+    assignments = assignments_in(setting_tables(plan), _origins(plan, source, tables))
+    return with_origins(plan, Resolved(driver_of(plan).declared_settings(), assignments))
+
+
+def _with_caveats(plan: Plan, source: ParsedToml) -> Plan:
+    """Return the plan with the caveats of the user's files, since a replay and a run of a batch have only the plan."""
+    return replace(plan, caveats=source.caveats) if source.caveats else plan
 
 
 def plan_to_show(tables: Mapping[str, Any], source: ParsedToml) -> Plan:
@@ -176,7 +186,8 @@ def _checked(
         plan = with_adaptive_defaults(plan)
     ignored = list(dict.fromkeys((*without_effect, *review.without_effect)))
     caveats = [f"These settings exist, but have no effect here: {', '.join(ignored)}."] if ignored else []
-    caveats += source.caveats
+    plan = _with_caveats(plan, source)
+    caveats += map(printable, plan.caveats)
     caveats += _replaced_defaults(with_located_system(as_written, source), plan)
     caveats += driver.remarks(plan)
     caveats += pause_caveats(plan)

@@ -26,7 +26,7 @@ PROPERTIES: Final = ("broker", "master", "slave", "namesrv")
 OPTION_TABLES: Final = ("cluster", "load")
 """Tables whose keys are options of `lab run`."""
 FLAWS: Final = ("flaws", "lever_flaws", "client_flaws")
-NOT_SETTINGS: Final = ("name", "text", "versions", "seed", "fault", "nemesis", "files", "origins")
+NOT_SETTINGS: Final = ("name", "text", "versions", "seed", "fault", "nemesis", "files", "origins", "caveats")
 """Keys of a plan that are no settings, or that are rendered separately."""
 PLAN_BYTES: Final = 1 << 20
 

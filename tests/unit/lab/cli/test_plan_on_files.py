@@ -13,6 +13,7 @@ from lab.advice.assessment.cluster_variant import baseline_variant, common_load
 from lab.cli.main import main
 from lab.cli.options.plan_with_options import tables_to_replay, tables_to_run
 from lab.errors import PlanError
+from lab.plan.planfile import write_plan
 from lab.plan.schedules.cuts import role_cuts
 from lab.plan.settings.sentences import shown_settings
 from lab.plan.topology import topology_of
@@ -193,6 +194,15 @@ def test_the_built_in_broker_gets_apaches_defaults_and_lists_what_it_does_not_mo
     assert any("runs without them: transientStorePoolEnable=true (a.properties:5)" in text for text in run.caveats)
     plans = (run.plan, checked(version="4.9.7").plan)
     assert [driver_of(plan).claims(plan).copies for plan in plans] == [1, 2]
+
+
+def test_a_run_that_has_only_the_plan_names_the_file_and_what_is_not_modelled():
+    write_pairs(SYNC, ASYNC + "transientStorePoolEnable=true\n")
+    plan = plan_of_tables(*tables_to_run(Path("cut-destroy-promote"), RunOptions(files=CONF, simulated=True)))
+    Path("stored.toml").write_text(write_plan(plan))  # as `lab ci` hands it to a run
+    run = check_tables(*tables_to_replay(Path("stored.toml")))
+    assert "brokerRole=ASYNC_MASTER on broker-b-0 (b.properties:4)" in map(str, shown_settings(run.settings))
+    assert sum("without them: transientStorePoolEnable=true (b.properties:6)." in text for text in run.caveats) == 1
 
 
 def test_the_files_decide_and_the_plan_only_prepares_its_experiment():

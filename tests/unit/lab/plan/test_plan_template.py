@@ -48,7 +48,7 @@ def test_every_key_can_be_had() -> None:
     written = {(table, key) for table, keys in tables.items() if isinstance(keys, dict) for key in keys}
     written |= {("fault", key) for key in tables["fault"][0]} | {("", key) for key in tables}
     left = {key.path for key in plan_keys() if (key.table, key.name) not in written}
-    assert left == {"role", "master", "slave", "namesrv", "proxy", "nodes", "versions", "origins"}
+    assert left == {"role", "master", "slave", "namesrv", "proxy", "nodes", "versions", "origins", "caveats"}
 
 
 @pytest.mark.slow
