@@ -15,7 +15,7 @@ from checkers.declarations.check_names import CheckCode, name_of
 from checkers.declarations.words import Words
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
-from checkers.facts.service.downtime import Affected, Downtime, downtime_of, longest_downtime
+from checkers.facts.service.downtime import longest_downtime
 from checkers.facts.service.group_outages import avoided_group_outages
 from checkers.facts.text import describe_event
 from checkers.history.builder import load_history
@@ -24,6 +24,7 @@ from checkers.history.meta import Meta, StartedSetting
 from checkers.node_logs.reading import Start
 from checkers.programs.result import parse_programs_result
 from checkers.report.assets import assets, pack_data, templates
+from checkers.report.chart_outages import outage_bands
 from checkers.report.charts import timeline
 from checkers.report.cluster_data import cluster_data
 from checkers.report.first_screen import FirstScreen, first_screen
@@ -52,11 +53,8 @@ from checkers.results.call_results import CALL_GATES
 from checkers.results.fault_row import FaultRow
 from checkers.results.result_warnings import Figure, marked
 from checkers.results.risk import NO_RISK_CELL
-from checkers.results.summary import further_outages, idle_suffix, outage_text, time_away
 from checkers.results.verdict import Anomaly, Record, Severity, Validity, Verdict
 from checkers.safe_files import replace_file
-from checkers.text.escaping import clipped
-from checkers.text.formatting import joined
 lazy from checkers.report.key_data import KeyData
 
 OPERATIONS_SHOWN: Final = 8
@@ -394,70 +392,3 @@ def write_report(
     """
     loaded = history if isinstance(history, History) else load_history(history)
     replace_file(Path(path), render_html(verdict, loaded, Path(path).parent, changed=changed, model=model).encode())
-
-
-# --- Returns the outages that the page draws as bands. They come from the table of faults, so their figures agree.
-
-
-class OutageBand(msgspec.Struct, frozen=True):
-    """An outage during `span`, in seconds, with its `length` as text and a `sentence` about what was down.
-
-    If the whole topic was down, `silence` is the part of the span in which no send was acknowledged.
-    """
-
-    span: tuple[float, float]
-    length: str
-    sentence: str
-    silence: tuple[float, float] | None = None
-
-
-def outage_bands(verdict: Verdict) -> list[OutageBand]:
-    """Return the chart's bands for all outages, in time order. Outages with one span share a band, and so does
-    the rest of an outage that a later fault has met."""
-    by_span: dict[tuple[float, float], OutageBand] = {}
-    for downtime in (*verdict.downtimes, *further_outages(verdict.outages)):
-        for band in _bands_of_downtime(downtime):
-            by_span.setdefault(band.span, band)
-    bands = [by_span[span] for span in sorted(by_span)]
-    return [band for place, band in enumerate(bands) if not any(_is_rest_of(band, other) for other in bands[:place])]
-
-
-def _is_rest_of(band: OutageBand, earlier: OutageBand) -> bool:
-    """Tell whether a band has the end of an earlier one, to a tenth of a second, and is about the same sends."""
-    is_same = band.sentence == earlier.sentence and band.silence is None
-    return is_same and abs(band.span[1] - earlier.span[1]) < 0.1
-
-
-def _bands_of_downtime(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
-    """Yield the bands that mark one fault's outages, or one without a fault, on the report's timeline.
-
-    First comes the outage that producers noticed, if any. Then come those of broker groups that producers routed
-    around. `recovery_figures` has the fault's measurements.
-    """
-    downtime = downtime_of(recovery_figures)
-    if downtime:
-        length_text = outage_text(time_away(recovery_figures)) + idle_suffix(recovery_figures)
-        yield _downtime_band(downtime, length_text)
-    yield from _avoided_group_bands(recovery_figures)
-
-
-def _downtime_band(downtime: Downtime, length_text: str) -> OutageBand:
-    """Return the band that marks an outage on the report's timeline. If the whole topic was down, the band also has the
-    part without any acknowledgement (`silence`)."""
-    silence = downtime.silence if downtime.affected is Affected.TOPIC else None
-    return OutageBand(downtime.span, length_text, _outage_caption(downtime), silence)
-
-
-def _avoided_group_bands(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
-    """Yield a band for each broker group that was down during a fault while producers used the others."""
-    for outage in avoided_group_outages(recovery_figures):
-        span = (outage.since_s, outage.since_s + outage.seconds)
-        sentence = f"{clipped(outage.group)} acknowledges nothing, and producers use the other groups."
-        yield OutageBand(span, f"{outage.seconds:.1f} s", sentence)
-
-
-def _outage_caption(downtime: Downtime) -> str:
-    """Return the sentence that says which sends or writes an outage affected."""
-    if downtime.affected is Affected.GROUPS:
-        return f"Sends to {clipped(joined(downtime.groups))} fail or wait, while other groups serve."
-    return "Some writes fail or wait." if downtime.affected is Affected.SOME_WRITES else "Some sends fail or wait."

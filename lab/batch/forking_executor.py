@@ -22,7 +22,7 @@ from nodes import compiled
 
 MODULES_OF_SIMULATIONS: Final = (
     "lab.simulation.infrastructure",
-    "lab.systems.rocketmq.clients.consumer_group_member",
+    "lab.systems.rocketmq.clients.push_clients",
     "lab.systems.rocketmq.cluster",
     "lab.systems.rocketmq.built_in.own_nodes",
 )

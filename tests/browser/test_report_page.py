@@ -17,7 +17,8 @@ from playwright.sync_api import Page, expect
 from checkers.facts.facts import gather
 from checkers.history.builder import load_history
 from checkers.judging.judgement import judge
-from checkers.report.html import OutageBand, write_report
+from checkers.report.chart_outages import OutageBand
+from checkers.report.html import write_report
 from tests.browser.conftest import Open
 from tests.browser.large import write_page
 from tests.browser.page_counts import counts_in

@@ -6,15 +6,14 @@ from typing import Final
 
 from checkers.text.formatting import many
 from lab.cli.batches.defect_runs.defects import defects_by_system, selected_defects
-from lab.systems.interface.known_losses import (
-    Category,
-    KnownLoss,
+from lab.systems.interface.defect_sentences import (
     effect_sentence,
     lacking_remedy_text,
     range_text,
     remedies_text,
     versions_text,
 )
+from lab.systems.interface.known_losses import Category, KnownLoss
 from lab.systems.interface.reproductions import ControlKind, Fix, LostMessages
 from lab.systems.registry import driver_named
 from tools.reference.report_links import with_links

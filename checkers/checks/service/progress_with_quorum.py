@@ -29,15 +29,13 @@ from checkers.checks.service.owed_outages import (
     starvation_clause,
 )
 from checkers.checks.service.owed_sends import allowed_outage_ns, expected_send_outages, owed_send_outages
+from checkers.checks.service.rebalance_outages import rebalance_text, spans_of, vacancy_exemption
 from checkers.checks.service.unowed_outages import UNOWED_OUTAGES, blocked_restart_text, unowed_outages
 from checkers.declarations.check_names import CheckCode, code_of
 from checkers.facts.availability.run_availability import availability_of
 from checkers.facts.availability.sends import queues_of
 from checkers.facts.availability.timeline import Direction
-from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.faults.deployments import Vacancy, deployments, member_changes, vacancies
-from checkers.facts.faults.fault_effects import Effect
 from checkers.facts.machine.stalls import excused_ns, stalled_spans
 from checkers.facts.run_length import without_last_failures
 from checkers.facts.service.serving_conditions import Span
@@ -46,7 +44,6 @@ from checkers.facts.serving.obligations import Obligation, obligations, send_obl
 from checkers.facts.serving.participants import last_send
 from checkers.facts.serving.quorums import MAX_VOTERS
 from checkers.history.meta import GRACE_MOST_S, Meta
-from checkers.results.exemptions import LISTED, Exemption, ExemptionKind, span_s
 from checkers.results.summary import ENDLESS_OUTAGES
 from checkers.results.verdict import Anomaly, Findings, Interruption, Record, Severity
 
@@ -93,10 +90,10 @@ def _check_outages(facts: Facts, recovered_by_group: Mapping[str, bool], finding
         owed = send_obligations(facts, group)
         findings.excuses += grace_exemptions(facts, sends, owed, allowed_ns)
         owed = [one for one in owed if facts.idle.non_idle_ns(one.begin, one.end) > allowed_ns]
-        found, without_sends = owed_send_outages(facts, sends, _spans_of(owed), allowed_ns)
+        found, without_sends = owed_send_outages(facts, sends, spans_of(owed), allowed_ns)
         found = [outage for outage in found if not is_of_machine(facts, outage, allowed_ns)]
         deliveries = OwedDeliveries(facts, group, allowed_ns)
-        found += deliveries.outages(_spans_of(obligations(facts, group, every_client=True)), of_sends=found)
+        found += deliveries.outages(spans_of(obligations(facts, group, every_client=True)), of_sends=found)
         findings.excuses += deliveries.exemptions
         _report_longest_first(facts, found, findings)
         _report_outages_of_able_group(facts, services, group, allowed_ns, found, findings)
@@ -322,7 +319,7 @@ def _report_outages_of_able_group(
         if any(_is_same_outage(outage, other) for other in known):
             continue
         known.append(outage)
-        if exemption := _vacancy_exemption(facts, outage):
+        if exemption := vacancy_exemption(facts, outage):
             findings.excuses.append(exemption)
             continue
         text = outage_sentence(facts, outage, "the group was able to serve") + _other_cause_text(
@@ -353,7 +350,7 @@ def _report_longest_first(facts: Facts, outages: Sequence[OwedOutage], findings:
 
 def _report_outage(facts: Facts, outage: OwedOutage, pauses: Sequence[Span], findings: Findings) -> None:
     """Add a finding for an outage, or only an exemption if the plan had stopped all consumers of a queue."""
-    exemption = _vacancy_exemption(facts, outage)
+    exemption = vacancy_exemption(facts, outage)
     if exemption:
         findings.excuses.append(exemption)
         return
@@ -372,7 +369,7 @@ def _other_cause_text(facts: Facts, outage: OwedOutage, pauses: Sequence[Span]) 
         starvation_clause(facts, outage)
         or machine_pause_clause(facts, outage, pauses)
         or overload_clause(facts, outage)
-        or _rebalance_text(facts, outage)
+        or rebalance_text(facts, outage)
         or (
             "; but other queues delivered, so the client may be the reason"
             if outage.queue and outage.direction is Direction.DELIVERY
@@ -412,79 +409,3 @@ CHECKER: Final = Checker(
     },
     phrases={"stall": "stall of the service", "never-recovered": "outage without an end"},
 )
-
-
-# --- Which outages of a consumer group follow from steps that change its members or partitions?
-
-
-def _vacancy_exemption(facts: Facts, outage: OwedOutage) -> Exemption | None:
-    """Return an exemption for an outage of deliveries from a group, if the plan's deployments of consumers had
-    left one of its queues without a consumer for nearly all that time; else None."""
-    unread_periods = _periods_without_consumer(facts, outage)
-    if not _spans_explain(facts, _spans_of(unread_periods), outage):
-        return None
-    events = sorted({period.event for period in unread_periods})
-    return Exemption(
-        kind=ExemptionKind.NO_CONSUMER,
-        source="the step deploy",
-        harm=f"that {outage.group} delivered nothing to {outage.consumer_group}",
-        evidence=tuple(events[:LISTED]),
-        steps=_causing_deployments(facts, unread_periods),
-        span_s=span_s(outage.begin, outage.end),
-    )
-
-
-def _spans_of(periods: Iterable[Vacancy | Obligation]) -> list[Span]:
-    return [(period.begin, period.end) for period in periods]
-
-
-def _causing_deployments(facts: Facts, periods: list[Vacancy]) -> tuple[str, ...]:
-    """Return the ids of the deploy steps during which one of these periods without a consumer began."""
-    return tuple(step.id for step in deployments(facts.faults) if any(step.covers(period.begin) for period in periods))
-
-
-def _rebalance_text(facts: Facts, outage: OwedOutage) -> str:
-    """Return a clause to append to the finding about an outage if a rebalance of the consumers may explain it; else "".
-
-    No event shows a rebalance, so one is assumed for a grace period after partitions were added or members changed.
-    """
-    after_new_partitions = _spans_after_new_partitions(facts)
-    after_deployments = _spans_after_deployments(facts, outage)
-    if not outage.consumer_group or not _spans_explain(facts, after_new_partitions + after_deployments, outage):
-        return ""
-    do_partitions_suffice = _spans_explain(facts, after_new_partitions, outage)
-    step = "alter:partitions" if do_partitions_suffice else "deploy"  # as a test plan names these steps
-    return f"; but the consumers may have rebalanced after {step}: run again without that step"
-
-
-def _spans_after_new_partitions(facts: Facts) -> list[Span]:
-    """Return the span of each step that added partitions, extended by the grace period."""
-    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    additions = [step for step in facts.faults if step.has(Effect.ADDS_PARTITIONS)]
-    return [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
-
-
-def _spans_after_deployments(facts: Facts, outage: OwedOutage) -> list[Span]:
-    """Return the grace period after each change of consumers, and the spans in which a queue had no consumer."""
-    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    after_changes = [
-        (change.time, change.time + grace_ns) for change in member_changes(facts.history, outage.consumer_group)
-    ]
-    return after_changes + _spans_of(_periods_without_consumer(facts, outage))
-
-
-def _periods_without_consumer(facts: Facts, outage: OwedOutage) -> list[Vacancy]:
-    """Return the periods that overlap an outage, and in which a queue of the replica group had no running consumer."""
-    return [
-        vacancy
-        for vacancy in vacancies(facts.history, outage.consumer_group)
-        if split_queue(vacancy.queue).group == outage.group
-        and vacancy.begin < outage.end
-        and outage.begin < vacancy.end
-    ]
-
-
-def _spans_explain(facts: Facts, spans: list[Span], outage: OwedOutage) -> bool:
-    """Tell whether these `spans` explain an outage: each part of the outage outside them must be within the allowed
-    time without progress."""
-    return bool(spans) and not outage.outlasts(spans, facts.history.meta.progress.window_s * 1e9)

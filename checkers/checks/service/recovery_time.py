@@ -13,9 +13,9 @@ import numpy as np
 
 from checkers.checks.declaration import Checker
 from checkers.checks.service.consumer_waits import record_waits_without_fault, report_long_waits
+from checkers.checks.service.deregistration import deregistrations, longest_listing
 from checkers.checks.service.fault_downtimes import FaultDowntime, delivery_downtimes, fault_downtimes, worst_downtime
 from checkers.checks.service.listed_outages import distinct_outages, is_notable, outage_json
-from checkers.checks.service.name_server_lag import deregistrations, longest_listing
 from checkers.declarations.check_names import CheckCode
 from checkers.facts.availability.affected_groups import extent_of, groups_down
 from checkers.facts.availability.outages import NOTABLE_NS, Outage

@@ -16,7 +16,8 @@ from lab.advice.events.exposures import Exposure, all_exposures_of
 from lab.advice.events.user_topic import Subject
 from lab.advice.findings.finding import Basis, Counted, Finding, Severity
 from lab.advice.findings.rule import Match, Rule
-from lab.systems.interface.known_losses import KnownLoss, Promise, category_noun
+from lab.systems.interface.defect_sentences import category_noun
+from lab.systems.interface.known_losses import KnownLoss, Promise
 from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import driver_of
 

@@ -8,7 +8,8 @@ from collections.abc import Sequence
 from checkers.declarations.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.plan.plan import Plan
-from lab.systems.interface.known_losses import KnownLoss, Promise, category_noun
+from lab.systems.interface.defect_sentences import category_noun
+from lab.systems.interface.known_losses import KnownLoss, Promise
 from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import driver_named, driver_of
 

@@ -8,7 +8,7 @@ from checkers.cluster_state.state import isolation_texts
 from lab.apps.control.cluster_requests import ClusterStatus, HostLocation, NodeStatus
 from lab.hosts.processes.machines import Machines
 from lab.stages.faults.node_watch import USUAL_LOG_FILES
-from lab.stages.loading.progress_line import cuts_between_living, log_end
+from lab.stages.loading.node_table import cuts_between_living, log_end
 from lab.stages.observing.observers import name_server_addresses
 from lab.stages.tested_cluster.local_infrastructure import LocalInfrastructure
 from lab.stages.tested_cluster.program_variables import program_variables

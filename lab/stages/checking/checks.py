@@ -15,7 +15,8 @@ from lab.stages.checking.demands import unmeasured_demands
 from lab.stages.checking.differing_nodes import wrong_aim, wrong_node_settings
 from lab.stages.checking.episodes import adaptive_mistakes
 from lab.stages.checking.fault_triggers import uncaused_moments
-from lab.stages.checking.faults import impossible_faults, wrong_commands
+from lab.stages.checking.faults import impossible_faults
+from lab.stages.checking.operator_commands import wrong_commands
 from lab.stages.checking.simulation import not_simulated
 from lab.stages.checking.values import (
     contradictory_clients,

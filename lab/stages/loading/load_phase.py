@@ -28,9 +28,10 @@ from lab.show import Live, Show, Silent
 from lab.stages.faults.fault_scheduler import FaultScheduler
 from lab.stages.journaling.run_recording import RunRecording
 from lab.stages.loading.gate_waits import GateWaits
+from lab.stages.loading.node_table import live_table
 from lab.stages.loading.overtime import Overtime
 from lab.stages.loading.position_watch import PositionWatch
-from lab.stages.loading.progress_line import ProgressLine, leaders_of, live_table
+from lab.stages.loading.progress_line import ProgressLine, leaders_of
 from lab.stages.loading.recovery_limits import RecoveryLimits
 from lab.stages.loading.refusal_watch import RefusalWatch
 from lab.stages.loading.send_watch import JournalSends

@@ -28,8 +28,9 @@ from checkers.text.formatting import listed
 from lab.plan.system_names import ENTRIES
 from lab.stages.results.outcome import Outcome, decode_outcome
 from lab.systems.downloads.downloading import OWN_VERSION
+from lab.systems.interface.defect_sentences import category_noun, naming_sentences
 from lab.systems.interface.index_gaps import IndexGaps, explain_all_messages
-from lab.systems.interface.known_losses import KnownLoss, category_noun, naming_sentences
+from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.reproductions import Harm, Symptom
 from lab.systems.registry import delays_after_election, known_losses_of
 lazy from lab.stages.results.preconditions import precondition_holds

@@ -53,11 +53,11 @@ from lab.systems.rocketmq.views import view_of
 lazy from lab.systems.rocketmq.apache.controller_mode import RocketMQWithControllers
 lazy from lab.systems.rocketmq.apache.dledger_groups import RocketMQWithDLedger
 lazy from lab.systems.rocketmq.apache.system import RocketMQSystem
-lazy from lab.systems.rocketmq.clients.consumer_group_member import PushClients
 lazy from lab.systems.rocketmq.clients.grpc.host_clients import GrpcClients
 lazy from lab.systems.rocketmq.clients.host_clients import OwnClients
 lazy from lab.systems.rocketmq.clients.java.host_clients import java_clients
 lazy from lab.systems.rocketmq.clients.pop.own_library import PopClients
+lazy from lab.systems.rocketmq.clients.push_clients import PushClients
 lazy from lab.systems.rocketmq.observed_behaviour import ENTRANCES, SEND_PATTERN, habits
 lazy from lab.systems.rocketmq.proxies import prepare_proxy
 

@@ -48,12 +48,13 @@ lazy from lab.systems.rocketmq.cluster import RocketMQ
 lazy from lab.systems.rocketmq.description import LINK_EXPIRY, LONGEST_LINK_EXPIRY_S, link_expiry_s
 lazy from lab.systems.rocketmq.migration import move_tables
 lazy from lab.systems.rocketmq.node_plans import plans_of_groups
-lazy from lab.systems.rocketmq.plan_checks.checks import CHECKS, refuse_unfit_client, unmet_needs
+lazy from lab.systems.rocketmq.plan_checks.checks import CHECKS, refuse_unfit_client
 lazy from lab.systems.rocketmq.plan_checks.faults import refuse_fault
 lazy from lab.systems.rocketmq.plan_checks.grpc_load import grpc_client_version, with_grpc_needs
 lazy from lab.systems.rocketmq.plan_checks.message_kinds import with_message_kind_needs
 lazy from lab.systems.rocketmq.plan_checks.proxies import refuse_missing_proxy
 lazy from lab.systems.rocketmq.plan_checks.releases import FIRST_SUPPORTED_CONTROLLER
+lazy from lab.systems.rocketmq.plan_checks.workload_needs import unmet_needs
 lazy from nemesis.catalogue import FaultSpec
 lazy from nodes import compiled
 

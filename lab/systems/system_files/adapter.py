@@ -47,7 +47,7 @@ from lab.systems.interface.contract import (
 from lab.systems.interface.dump_files import write_messages
 from lab.systems.system_files.api import NeverComplete, Node, NoSuchTopic, NotStored, Status, Stored
 from lab.systems.system_files.application_topics import FileEmptying, FilePrograms, FileSending
-from lab.systems.system_files.calls.ability import FileCalls
+from lab.systems.system_files.calls.file_calls import FileCalls
 from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.claims import claims_of, stall_s
 from lab.systems.system_files.description import description

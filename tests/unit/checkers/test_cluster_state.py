@@ -13,7 +13,8 @@ from checkers.history.builder import load_history
 from checkers.judging.judgement import judge
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.unusual import first_unusual_entries
-from checkers.report.cluster_data import deciding_moment, sole_copies
+from checkers.report.key_moment import deciding_moment
+from checkers.report.unreplicated_messages import sole_copies
 from tests.unit.checkers.cluster_story import ClusterStory
 from tests.unit.checkers.partitioned import failover
 

@@ -4,7 +4,8 @@ import pytest
 
 from checkers.facts.service.downtime import Affected, downtime_of
 from checkers.judging.judgement import judge
-from checkers.report.html import _first_screen, outage_bands
+from checkers.report.chart_outages import outage_bands
+from checkers.report.html import _first_screen
 from checkers.results.reasons import SentenceKind
 from checkers.results.summary import NewClient
 from checkers.results.verdict import Validity

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from checkers.judging.judgement import judge
+from checkers.report.chart_outages import outage_bands
 from checkers.report.first_screen import first_screen
-from checkers.report.html import outage_bands
 from checkers.results.result_warnings import WarningKind
 from checkers.results.verdict import Validity
 from lab.batch.suite_cells import render_outcome

@@ -1,24 +1,23 @@
-"""Checks the operations of a register, lock or similar workload against its model, and finds lost writes.
+"""Checks the operations of a register, lock or similar workload against its model.
 
 This is the body of the check operations-linearizable.
 
 The engine of `lab check --model` decides. This module adds what only a run knows: whether each key was read after the
-faults, whether writes are lost, and the nodes and faults of a counter-example.
+faults, whether writes are lost (`lost_changes`), and the nodes and faults of a counter-example.
 """
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
-from itertools import islice
-from time import monotonic
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 import msgspec
 
 from checkers import api
 from checkers.checks.order.calls.kept_keys import KeptKeys, kept_keys_of
-from checkers.checks.order.calls.key_histories import KeyHistory, all_key_histories, begin_ns, end_ns, struck_between
+from checkers.checks.order.calls.key_histories import KeyHistory, all_key_histories, begin_ns
+from checkers.checks.order.calls.lost_changes import LostWrite, faults_between, lost_writes
 from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
 from checkers.counter_examples.checked import CheckedHistory, identity
 from checkers.counter_examples.counter_example import CounterExample, counter_example
@@ -27,9 +26,8 @@ from checkers.counter_examples.labels import label
 from checkers.declarations.drain_rules import DrainRule
 from checkers.declarations.workload_traits import ModelTraits
 from checkers.facts.facts import Facts
-from checkers.facts.faults.fault_effects import LOSES_DATA, Effect
 from checkers.facts.faults.recorded_fault import RecordedFault
-from checkers.history.calls import CALL, calls_of_load, is_of_load, kept_key_in
+from checkers.history.calls import calls_of_load, kept_key_in
 from checkers.linearizability.decision import Decision, grown_budget
 from checkers.linearizability.formats.calls import Call
 from checkers.linearizability.formats.kept_locks import disturbs_until, expiry_exemptions
@@ -183,7 +181,7 @@ def _with_counter_example(
     """Report a counter-example, or in its place one of a lost write, and return the result with it."""
     histories = all_key_histories(checked.history.operations, checked.model, traits.reads)
     changed = [history for history in histories if history.changes]
-    losses = [] if _is_of_undisturbed_load(facts, example) else _lost_writes(facts, changed)
+    losses = [] if _is_of_undisturbed_load(facts, example) else lost_writes(facts, changed)
     if losses:
         example = _example_of_loss(checked, losses[0]) or example
         result = replace(result, lost_keys=len(losses), loss_faults=tuple(fault.id for fault in losses[0].faults))
@@ -378,68 +376,3 @@ def _report_unrecovered_cluster(facts: Facts, findings: Findings) -> None:
             detail = failures[0] if failures else f"{rule} was never reported"
             findings.doubt(f"the cluster had not recovered when the run ended ({detail})", ReasonKind.NOT_READ_BACK)
             return
-
-
-# --- Finds the keys of a workload without messages that have lost acknowledged changes.
-#
-# A key has lost changes if it was legal until a crash or until the lab read it back, and all later answers fit an
-# earlier state. If any node still shows the changes, the others' reads are merely stale.
-
-SEARCH_S: Final = 20.0
-"""After this time no further loss is looked for. That changes no verdict."""
-MAX_UNDONE_CHANGES: Final = 200
-"""So many of a key's newest changes are undone one by one, apart from undoing all."""
-
-
-@dataclass(frozen=True, slots=True)
-class LostWrite:
-    """The newest lost `change` of a key, the first `answer` after the loss, and the `faults` between the two."""
-
-    history: KeyHistory
-    change: api.Operation
-    answer: api.Operation
-    faults: tuple[RecordedFault, ...]
-
-
-def _lost_writes(facts: Facts, histories: Iterable[KeyHistory]) -> list[LostWrite]:
-    """Return one loss for each key that has one. The first is the best example: the newest with a fault after it."""
-    deadline = monotonic() + SEARCH_S
-    lines_of_lab = {event.index + 1 for event in facts.history.lab(CALL) if not is_of_load(event)}
-    losses: list[LostWrite] = []
-    for history in sorted(histories, key=lambda history: len(history.operations)):
-        if monotonic() < deadline and history.is_illegal:
-            losses += islice(_possible_losses(facts, history, lines_of_lab, deadline), 1)
-    return sorted(losses, key=lambda loss: (not loss.faults, -end_ns(loss.change)))
-
-
-def faults_between(facts: Facts, begin: int, end: int) -> tuple[RecordedFault, ...]:
-    """Return the proven faults of the cluster that acted at some time in a span."""
-    proven = (fault for fault in facts.cluster_faults if fault.is_injection_proven)
-    return tuple(fault for fault in proven if fault.inject_begin <= end and begin <= disturbs_until(fault))
-
-
-def _possible_losses(facts: Facts, history: KeyHistory, lines_of_lab: set[int], deadline: float) -> Iterator[LostWrite]:
-    """Yield the rollbacks that explain an illegal key."""
-    answers = [operation for operation in history.operations if operation.outcome == "ok"]
-    faults = faults_between(facts, begin_ns(answers[0]), end_ns(answers[-1]))
-    moments = [
-        struck_between(fault)
-        for fault in faults
-        if fault.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, *LOSES_DATA)
-    ]
-    last_of_load = max((begin_ns(one) for one in answers if one.invoked_line not in lines_of_lab), default=0)
-    idle_since = max(last_of_load, end_ns(history.changes[0]))
-    if read_back := next((begin_ns(one) for one in answers if begin_ns(one) > idle_since), None):
-        moments.append((read_back, read_back))
-    for before_ns, after_ns in moments:
-        changes = [change for change in history.changes if end_ns(change) < before_ns]
-        answer = next((one for one in answers if begin_ns(one) >= after_ns), None)
-        if not changes or answer is None or not history.is_legal_until(after_ns):
-            continue
-        for to_ns in (0, *map(begin_ns, reversed(changes[-MAX_UNDONE_CHANGES:]))):
-            if monotonic() > deadline:
-                return
-            if history.fits_rollback(to_ns, before_ns, after_ns):
-                yield LostWrite(
-                    history, changes[-1], answer, faults_between(facts, begin_ns(changes[-1]), end_ns(answer))
-                )

@@ -10,7 +10,8 @@ from lab.advice.assessment.conclusions.table import Result, row_result
 from lab.advice.assessment.event_result import Row
 from lab.advice.events.added_defects import defects_phrase
 from lab.plan.settings.sentences import ShownSetting
-from lab.systems.interface.known_losses import KnownLoss, help_text
+from lab.systems.interface.defect_sentences import help_text
+from lab.systems.interface.known_losses import KnownLoss
 
 _SHORT_CAUSES: Final = {
     "power-lost": "were acknowledged before they were safe on disk",

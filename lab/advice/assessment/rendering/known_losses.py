@@ -15,7 +15,7 @@ from lab.advice.assessment.rendering.phrases import quoted
 from lab.advice.assessment.result import AdviceStep, Assessment, Candidate
 from lab.advice.events.added_defects import defects_phrase
 from lab.advice.events.known_defects import defects_sentence
-from lab.systems.interface.known_losses import remedies_text, versions_text
+from lab.systems.interface.defect_sentences import remedies_text, versions_text
 
 MEANING: Final = (
     "The lab has reproduced these losses, some only with other settings than yours. A version in which a loss was "

@@ -24,7 +24,8 @@ from lab.show import progress_display
 from lab.stages.results.expectation import State
 from lab.stages.results.stored_comparisons import COMPARED
 from lab.systems.fetching import fetching
-from lab.systems.interface.known_losses import KnownLoss, effect_sentence, versions_text
+from lab.systems.interface.defect_sentences import effect_sentence, versions_text
+from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.interface.versions import version_numbers
 
 

@@ -8,7 +8,8 @@ from lab.batch.table.result import CellResult
 from lab.cli.batches.defect_runs.endings import other_failures
 from lab.cli.batches.defect_runs.results import DefectResult, Presence
 from lab.stages.results.expectation import State
-from lab.systems.interface.known_losses import KnownLoss, effect_sentence
+from lab.systems.interface.defect_sentences import effect_sentence
+from lab.systems.interface.known_losses import KnownLoss
 
 
 def defect_cells(results: Sequence[DefectResult], accepted: Sequence[KnownLoss]) -> list[CellResult]:

@@ -16,17 +16,14 @@ from lab.plan.plan import (
     CONTROLLER,
     DLEDGER,
     DLEDGER_SIZES,
-    GRPC,
     MASTER_ROLES,
     MASTER_SLAVE,
     MODES,
-    POP,
     ROCKETMQ,
-    Load,
     Plan,
 )
 from lab.plan.synonyms import nearest
-from lab.plan.workload_catalogue import BOUND, ClientNeed
+from lab.plan.workload_catalogue import BOUND
 from lab.plan.workload_needs import need_mistakes
 from lab.systems.interface.node_plans import distinct
 from lab.systems.interface.versions import version_numbers
@@ -34,10 +31,10 @@ from lab.systems.rocketmq.node_plans import plans_of_groups
 from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
 from lab.systems.rocketmq.plan_checks.message_kinds import message_kind_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
+from lab.systems.rocketmq.plan_checks.workload_needs import unmet_needs
 from lab.systems.rocketmq.producer_settings import java_client_version, producer_mistakes, system_properties
 from lab.systems.rocketmq.send_ok import copies_of, in_sync_copies, replica_count
-from lab.systems.rocketmq.setting_values import name_server_settings, resolved, values_of
-lazy from lab.systems.rocketmq.clients.configs import levels_by_delay_s, requested_delay_s
+from lab.systems.rocketmq.setting_values import name_server_settings, values_of
 lazy from lab.systems.toolchains.java_releases import Release
 
 
@@ -168,66 +165,6 @@ def system_file_keys(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(f"{'.'.join(place)} is for systems with a system file; leave it out", place, (SYSTEM,))
     if plan.load.sharing == BOUND:
         yield Mistake(f'load.sharing = "{BOUND}" needs an exchange, as RabbitMQ has', ("load", "sharing"), (SYSTEM,))
-
-
-# --- Says which needs of workloads RocketMQ's clients and brokers cannot meet.
-
-
-def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
-    """Return the features of workloads that the plan's RocketMQ client or brokers lack, each with the reason."""
-    unmet = {ClientNeed.PROGRESS_IN_TRANSACTIONS: "that needs a system file with transactions, such as Kafka's"}
-    unmet |= _unmet_by_consumers(plan.load)
-    if not plan.load.pushes:
-        unmet[ClientNeed.POISON] = 'that needs load.consume = "push" with the client python or java'
-    if not plan.load.wait_store_msg_ok:
-        unmet[ClientNeed.BATCHES] = "those of the lab ignore load.wait_store_msg_ok"
-    broker_settings = values_of(plan)
-    if broker_settings.get("rejectTransactionMessage") == "true":
-        unmet[ClientNeed.TRANSACTIONS] = "the brokers have rejectTransactionMessage=true"
-    reason = _why_no_timers(plan) if plan.load.sets_timers else _why_no_delay_level(plan)
-    if reason:
-        unmet[ClientNeed.DELAYS] = reason
-    return unmet
-
-
-def _unmet_by_consumers(load: Load) -> dict[ClientNeed, str]:
-    """Return why POP consumers cannot provide each workload feature; {} if the load uses other consumers.
-
-    With RocketMQ's POP, the broker hands out messages and tracks the offsets. Each text ends an error message that
-    begins like "workload log reads by position".
-    """
-    if not load.pops:
-        return {}
-    unmet = {}
-    if load.client != GRPC:  # the gRPC client always pops, but can keep the order
-        unmet[ClientNeed.ORDERING_KEYS] = f"that needs pull or push consumers, or --client {GRPC}"
-    pop_option = f"client {GRPC}" if load.client == GRPC else f'consume = "{POP}"'  # what has turned POP on
-    unmet[ClientNeed.POSITIONS] = f"{pop_option} cannot read by offset"
-    unmet[ClientNeed.SUBSCRIPTIONS] = f"{pop_option} has one of each in the lab"  # one topic and one consumer group
-    for need in (ClientNeed.BATCHES, ClientNeed.COMPRESSION):
-        unmet[need] = f"the producer of {pop_option} cannot do that"
-    return unmet
-
-
-def _why_no_delay_level(plan: Plan) -> str:
-    """Return a reason if the workload delays messages by a time that is none of the brokers' fixed delay levels."""
-    if not plan.load.traits.is_delayed:
-        return ""
-    workload = plan.load.declared
-    delay_s = requested_delay_s(plan, workload.longest_delay_s)
-    if delay_s not in levels_by_delay_s(plan):
-        return f"messageDelayLevel has no level of {delay_s}s"
-    return ""
-
-
-def _why_no_timers(plan: Plan) -> str:
-    """Return why the brokers cannot deliver a message at an arbitrary time; empty if they can."""
-    if plan.cluster.system == ROCKETMQ and resolved(plan).version < (5,):
-        return "RocketMQ 4 has delay levels, but no timers"
-    broker_settings = values_of(plan)
-    if broker_settings.get("timerWheelEnable") == "false":
-        return "timers need timerWheelEnable=true"
-    return ""
 
 
 # --- What a load with RocketMQ's Java client needs of the client's release.

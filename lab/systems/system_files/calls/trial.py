@@ -8,7 +8,7 @@ from typing import Final
 
 from lab.load.workloads.api import Operation, Outcome
 from lab.load.workloads.load_clock import LoadClock
-from lab.systems.system_files.calls.ability import FileCalls
+from lab.systems.system_files.calls.file_calls import FileCalls
 from lab.systems.system_files.calls.operations import LogicalProcess, Operations
 from lab.systems.system_files.failure_texts import CallFailedError
 

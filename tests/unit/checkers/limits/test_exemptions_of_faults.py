@@ -4,7 +4,7 @@ import pytest
 
 from checkers.checks.consumers.unhandled_messages import unknown_outcomes, with_causes
 from checkers.checks.replication.one_leader_per_term import check_leaders
-from checkers.checks.service.name_server_lag import deregistrations
+from checkers.checks.service.deregistration import deregistrations
 from checkers.checks.service.progress_with_quorum import check_progress
 from checkers.checks.service.routes_lead_to_leaders import check_routes
 from checkers.checks.soundness.faults_proven import check_fault_proof

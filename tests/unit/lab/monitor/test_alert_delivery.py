@@ -16,9 +16,10 @@ from lab.cli.main import main
 from lab.errors import PlanError
 from lab.monitor.alerts import Alert
 from lab.monitor.http_post import HttpAnswer, post
+from lab.monitor.outbox import STRIKES_MAX, WAITING_MAX, Outbox
 from lab.monitor.receivers import RECEIVERS, Outcome, Result, receiver_of, result_of
 from lab.monitor.settings import ALERTMANAGER, DINGTALK, FEISHU, JSON, SLACK, WECOM, Webhook
-from lab.monitor.webhook import STRIKES_MAX, WAITING_MAX, Outbox, WebhookSender
+from lab.monitor.webhook import WebhookSender
 from tests.unit.lab.monitor import alert_receivers as mocks
 from tests.unit.lab.monitor.alert_receivers import FORBIDDEN, MockReceiver
 

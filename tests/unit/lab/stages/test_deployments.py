@@ -3,7 +3,7 @@
 import pytest
 
 from lab.errors import PlanError
-from lab.load.workers.worker import RunningMember
+from lab.load.workers.running_member import RunningMember
 from lab.plan.planfile import build_plan
 from lab.stages.checking.checked_plan import NOWHERE, check_tables
 from lab.stages.checking.deployments import why_impossible

@@ -7,12 +7,13 @@ from typing import Final
 from lab.load.workloads.clients import ClientsFactory, Clocks, Host, Work
 from lab.plan.plan import Plan
 from lab.plan.schedules.threads import Kind, Thread
-from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember, PushClients
+from lab.systems.rocketmq.clients.consumer_group_member import ConsumerGroupMember
 from lab.systems.rocketmq.clients.java.client import JavaClientProcess, JavaClients
 from lab.systems.rocketmq.clients.java.connection import READY_S, JavaConnection
 from lab.systems.rocketmq.clients.java.program import JavaWorker, java_worker, render_warning
 from lab.systems.rocketmq.clients.java.push_consumer import JavaPushConsumer
 from lab.systems.rocketmq.clients.process import RocketMQProcess
+from lab.systems.rocketmq.clients.push_clients import PushClients
 
 CLIENT_KINDS: Final = (Kind.SEND, Kind.LOG, Kind.PULL, Kind.READ)
 """Threads that need a client from the beginning. A push consumer makes its own client when it joins its group."""

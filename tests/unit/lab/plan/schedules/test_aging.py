@@ -13,7 +13,7 @@ from lab.plan.planfile import build_plan, read_plan
 from lab.plan.schedules.episodes import Episodes
 from lab.plan.schedules.search_plans import search_plan
 from lab.stages.checking.checked_plan import check_plan
-from lab.stages.loading.store_aging import Checkpoints, RolledFiles
+from lab.stages.loading.store_age import Checkpoints, RolledFiles
 from lab.stages.results.outcome import SURVIVAL, decode_outcome
 from lab.systems import envelope_of
 from tests.simulated import SMALL, simulate

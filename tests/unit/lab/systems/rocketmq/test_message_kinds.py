@@ -9,7 +9,7 @@ from lab.plan.workload_catalogue import ClientNeed
 from lab.stages.checking.checked_plan import check_plan
 from lab.systems.rocketmq.clients import classify, process
 from lab.systems.rocketmq.pending import timers_in_wheel, waiting_timers
-from lab.systems.rocketmq.plan_checks.checks import unmet_needs
+from lab.systems.rocketmq.plan_checks.workload_needs import unmet_needs
 from lab.systems.rocketmq.promotion import reset_progress
 from nodes.remoting.command import request
 from tests.simulated import SMALL, simulate

@@ -29,7 +29,7 @@ from lab.stages.foreign_programs import render_foreign_programs
 from lab.stages.journaling.run_recording import with_copied_system_file
 from lab.stages.loading.send_watch import JournalSends
 from lab.systems.system_files.api import Node, Settings
-from lab.systems.system_files.calls.ability import CallClients
+from lab.systems.system_files.calls.clients import CallClients
 from lab.systems.system_files.calls.workload import workload_in_file
 from lab.systems.system_files.changes import FileChanges
 from lab.systems.system_files.system_file import system_file_of

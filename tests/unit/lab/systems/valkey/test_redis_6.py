@@ -11,7 +11,7 @@ from lab.plan.planfile import build_plan
 from lab.plan.settings.assignments import assignments_in
 from lab.plan.settings.resolved import Resolved
 from lab.stages.checking.checked_plan import check_plan
-from lab.stages.loading.store_aging import RolledFiles
+from lab.stages.loading.store_age import RolledFiles
 from lab.systems import driver_of
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import NeverComplete, NotStored
