@@ -1,4 +1,7 @@
-"""Traces an outage or a wrong route back from when a check noticed it to the last moment at which all was well."""
+"""Traces an outage or a wrong route back from when a check noticed it to the last moment at which all was well.
+
+This module also decides the order in which a result lists several such failures.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

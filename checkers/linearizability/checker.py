@@ -1,4 +1,7 @@
-"""The entry point `decide`: finds the checker of a model and has it decide whether a history is linearizable."""
+"""The entry point `decide`: finds the checker of a model and has it decide whether a history is linearizable.
+
+Two models are decided here: `set` and `append-log`.
+"""
 
 from collections.abc import Sequence
 from typing import Any, Final, Protocol, get_args

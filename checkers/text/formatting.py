@@ -1,4 +1,7 @@
-"""Formats times, counts and lists for sentences."""
+"""Formats times, counts and lists for sentences.
+
+This module also describes an exception in one line.
+"""
 
 import re
 import traceback

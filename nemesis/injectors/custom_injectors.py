@@ -1,4 +1,7 @@
-"""The interfaces through which the nemesis runs what a user has written: an operator's commands, and custom faults."""
+"""The interfaces through which the nemesis runs what a user has written: an operator's commands, and custom faults.
+
+This module also has the injector that runs the code of custom faults.
+"""
 
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,4 +1,7 @@
-"""Phrases from which the explanations of message losses are built, such as when a node became the leader."""
+"""Phrases from which the explanations of message losses are built, such as when a node became the leader.
+
+This module also finds the lost keys that a user's program reported as stored when no acknowledgement was possible.
+"""
 
 from typing import Final
 

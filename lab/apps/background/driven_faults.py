@@ -1,4 +1,7 @@
-"""Injects and heals faults on request (`lab inject`, `lab heal` or a test) in a background cluster, one at a time."""
+"""Injects and heals faults on request (`lab inject`, `lab heal` or a test) in a background cluster, one at a time.
+
+This module also records what each fault has hit, and whether its effect was observed.
+"""
 
 import asyncio
 import dataclasses

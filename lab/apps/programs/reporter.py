@@ -1,4 +1,7 @@
-"""Tells the reader of a failed test or of `lab try` what has happened: the verdict, the faults, and the last output."""
+"""Tells the reader of a failed test or of `lab try` what has happened: the verdict, the faults, and the last output.
+
+This module also has the checkers judge the cluster, and writes the same HTML report as for `lab run`.
+"""
 
 import contextlib
 import os

@@ -3,6 +3,8 @@
 A mount needs an existing folder. A missing one is created empty, and marked by its modification time. Removing it would
 also end the mounts of every other lab on it, so each lab holds a shared lock on the folder, and the last one removes
 it. A folder that the user had before, or has written to since, has no mark and is never removed.
+
+This module also tells whether a folder lies in memory, where an fsync takes no time.
 """
 
 import contextlib

@@ -1,6 +1,8 @@
 """The lab's network for the nemesis: partitions of several faults at once, reachability, and a check of filter rules.
 
 Implements ``nemesis.world.Network`` with the hosts, one of two ways to cut links, and the probes.
+
+`LabPortFilter` blocks single TCP ports between hosts.
 """
 
 import asyncio

@@ -1,4 +1,7 @@
-"""Lets the nemesis kill, pause and observe the load-generating client processes in the same way as nodes."""
+"""Lets the nemesis kill, pause and observe the load-generating client processes in the same way as nodes.
+
+This module also stops and resumes the producers, for a test plan's step idle.
+"""
 
 import asyncio
 import contextlib

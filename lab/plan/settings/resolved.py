@@ -1,6 +1,8 @@
 """Decides which value each setting of a broker has, from its defaults and from what the user has set.
 
 Servers, clients, the broker's guarantees and results all get their values from here.
+
+This module also compares these values with those that a running server reports.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping

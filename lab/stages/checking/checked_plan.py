@@ -3,6 +3,8 @@
 `check_tables` checks a plan that a user wrote, and reports the line of each mistake. `check_plan` checks a plan that a
 program made. `plan_of_tables` is for callers that only show, store or vary a plan: it needs neither a release nor a
 seed.
+
+This module also completes a plan for its run: the seed, the versions, and longer timeouts for distant clients.
 """
 
 import math

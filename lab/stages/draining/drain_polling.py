@@ -1,4 +1,7 @@
-"""Before the final read, polls the nodes until each replica group has one leader and equal replicas, and records it."""
+"""Before the final read, polls the nodes until each replica group has one leader and equal replicas, and records it.
+
+This module also tells when the replicas have copied and indexed the last messages, so that their logs can be dumped.
+"""
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""Reads what a node has logged since its last start, and finds the line that tells why it did not come back."""
+"""Reads what a node has logged since its last start, and finds the line that tells why it did not come back.
+
+This module also finds the line with which a server rejects a value from the test plan's cluster.node_values.
+"""
 
 import asyncio
 import contextlib

@@ -1,4 +1,7 @@
-"""Asks one broker or controller for the settings, the features and the topic with which it runs."""
+"""Asks one broker or controller for the settings, the features and the topic with which it runs.
+
+This module also reads a server's version from its log, since no request returns it.
+"""
 
 import re
 import time

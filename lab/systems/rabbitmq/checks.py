@@ -1,4 +1,7 @@
-"""Refuses settings that RabbitMQ would ignore, or that the lab cannot test. Each function raises ValueError."""
+"""Refuses settings that RabbitMQ would ignore, or that the lab cannot test. Each function raises ValueError.
+
+This module also has the rules of RabbitMQ's guide to upgrades, and the Erlang expressions for the steps of an upgrade.
+"""
 
 import re
 from collections.abc import Sequence

@@ -1,4 +1,7 @@
-"""Builds the header of a run's history from what the broker's Python adapter (system file) states, unverified."""
+"""Builds the header of a run's history from what the broker's Python adapter (system file) states, unverified.
+
+This module also finds where the adapter's clients depart from the defaults of their library.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final

@@ -1,4 +1,7 @@
-"""The jars of a server's release, and the programs of the JDK that run and compile against them."""
+"""The jars of a server's release, and the programs of the JDK that run and compile against them.
+
+This module also compiles the lab's small Java programs against a release's client, and caches the classes.
+"""
 
 import hashlib
 import subprocess
