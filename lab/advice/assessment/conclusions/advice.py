@@ -1,4 +1,4 @@
-"""For `lab assess`: tells whether safer settings were found for a cluster, and what each set of changes did."""
+"""For `lab assess`: classifies the tests of safer settings as data: what each set of changes did, and what remains."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
