@@ -17,4 +17,4 @@ def test_a_run_reports_the_phases_that_its_batch_waits_for(tmp_path):
     (tmp_path / "plan.toml").write_text(PLAN)
     with RunProcess(tmp_path / "plan.toml", tmp_path / "runs") as run:
         run.verdict()
-        assert {Phase.START, Phase.FAULTS, Phase.RECOVERY} <= set(filter(run.has_ended, Phase))
+        assert {Phase.START, Phase.FAULTS, Phase.RECOVERY} <= run.ended_phases()
