@@ -138,6 +138,11 @@ class Group:
         await until(has_one_leader, "a member leads")
         return leaders[0]
 
+    async def replaceable_leader(self) -> str:
+        """Wait until a member leads and all have joined. Before that, the others cannot elect a leader without it."""
+        await until(lambda: all(self.member(name).raft.status().joined for name in self.nodes), "all have joined")
+        return await self.leader()
+
     async def agree(self, *names: str, or_stopped: bool = False) -> int:
         """Wait until these members have the same log and have committed all of it; return its end.
 

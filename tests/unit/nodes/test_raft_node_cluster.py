@@ -42,7 +42,7 @@ def masters(server: NameServer) -> str | None:
 def test_every_name_server_and_client_learns_of_a_new_master_at_once(tmp_path: Path) -> None:
     async def story() -> None:
         async with cluster_with_names(tmp_path) as (cluster, names, addresses):
-            first = await cluster.leader()
+            first = await cluster.replaceable_leader()
             await until(lambda: {masters(one) for one in names} == {cluster.nodes[first].address}, "all know")
             ids = names[0].routes.group("broker-a")
             assert ids is not None
@@ -99,7 +99,7 @@ def test_registrations_carry_the_term_and_a_deposed_master_withdraws(tmp_path: P
         names = await FakeNameServer().start()
         try:
             async with group(tmp_path, namesrv_addr=(names.address,)) as cluster:
-                first = await cluster.leader()
+                first = await cluster.replaceable_leader()
                 own = cluster.nodes[first].address
                 term = cluster.member(first).raft.term
 
@@ -179,7 +179,7 @@ def test_who_makes_a_topic_is_answered_when_name_servers_know_it(elects: bool, t
 def test_delayed_messages_are_delivered_by_whoever_leads(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path, message_delay_level=(1500, 60_000)) as cluster:
-            first = await cluster.leader()
+            first = await cluster.replaceable_leader()
             answer = await cluster.nodes[first].send(b"later", properties="DELAY\x011\x02")
             assert answer.code == 0
             await cluster.send_ok(b"now")

@@ -47,7 +47,7 @@ def test_a_leader_that_was_killed_comes_back_as_a_slave(tmp_path: Path) -> None:
         names = await FakeNameServer().start()
         try:
             async with group(tmp_path, namesrv_addr=(names.address,)) as cluster:
-                first = await cluster.leader()
+                first = await cluster.replaceable_leader()
                 own = cluster.nodes[first].address
                 led = cluster.member(first).raft.term
                 await cluster.send_ok(b"one")

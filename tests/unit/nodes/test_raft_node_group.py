@@ -59,7 +59,7 @@ def test_a_small_message_size_does_not_keep_the_tables_out_of_the_log(tmp_path: 
 def test_a_killed_master_is_replaced_and_nothing_acknowledged_is_lost(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
-            first = await cluster.leader()
+            first = await cluster.replaceable_leader()
             began = cluster.member(first).raft.term
             sent = [f"m{number}".encode() for number in range(40)]
             answers = await asyncio.gather(*(cluster.nodes[first].send(body) for body in sent))
@@ -89,7 +89,7 @@ def test_a_killed_master_is_replaced_and_nothing_acknowledged_is_lost(tmp_path: 
 def test_a_master_that_is_stopped_hands_over_first(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
-            first = await cluster.leader()
+            first = await cluster.replaceable_leader()
             term = cluster.member(first).raft.term
             await cluster.send_ok(b"one")
             leaving = cluster.member(first)
@@ -107,7 +107,7 @@ def test_a_master_that_is_stopped_hands_over_first(tmp_path: Path) -> None:
 def test_everything_is_there_after_all_members_were_killed(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
-            leader = await cluster.leader()
+            leader = await cluster.replaceable_leader()
             for number in range(200):  # more than one file of the log
                 assert await cluster.send_ok(b"%d" % number + b"x" * 500) == number
             node = cluster.nodes[leader]
@@ -134,7 +134,7 @@ def test_everything_is_there_after_all_members_were_killed(tmp_path: Path) -> No
 def test_topics_groups_and_offsets_are_there_at_once_after_a_failover(tmp_path: Path) -> None:
     async def story() -> None:
         async with group(tmp_path) as cluster:
-            first = await cluster.leader()
+            first = await cluster.replaceable_leader()
             node = cluster.nodes[first]
             for number in range(5):
                 await cluster.send_ok(b"%d" % number)
