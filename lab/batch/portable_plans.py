@@ -8,11 +8,12 @@ from typing import Any
 
 from checkers.safe_files import replace_file
 from checkers.text.passwords import has_secret
-from lab.plan.build_paths import with_builds_relative_to
+from lab.plan.other_system import is_for_same_system
 from lab.plan.plan import Plan
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.planfile import short_tables, short_text
 from lab.plan.system_names import is_system_file
+from lab.plan.user_paths import with_builds_relative_to, with_own_files_at
 from lab.stages.checking.checked_plan import with_fitted_load, with_needs
 
 
@@ -50,13 +51,8 @@ def portable_text(plan: Plan, folder: Path, beside: Collection[Path]) -> str:
     def relative(path: str) -> str:
         return Path(path).name if Path(path) in beside else os.path.relpath(path, folder)
 
-    tables = with_builds_relative_to(_fewest_keys(plan), folder) | {"caveats": None}
-    if plan.cluster.names_file:
-        tables["cluster"]["system"] = relative(plan.cluster.system)
-    if plan.load.has_workload_file:
-        tables["load"]["workload"] = relative(plan.load.workload)
-    tables["files"] = [path for path in map(relative, plan.files) if os.sep in path] or None  # others are found by name
-    return short_text(tables)
+    tables = with_own_files_at(with_builds_relative_to(_fewest_keys(plan), folder), plan, relative)
+    return short_text(tables | {"caveats": None})
 
 
 def _fewest_keys(plan: Plan) -> dict[str, Any]:
@@ -67,7 +63,7 @@ def _fewest_keys(plan: Plan) -> dict[str, Any]:
         for key in [*tables.get(name, ())]:
             fewer = tables | {name: {other: value for other, value in tables[name].items() if other != key}}
             read, mistakes = plan_from_tables(fewer)
-            if not mistakes and read.cluster.system == plan.cluster.system and _as_run(read) == as_run:
+            if not mistakes and is_for_same_system(read, plan) and _as_run(read) == as_run:
                 tables = fewer
     return tables
 

@@ -18,17 +18,17 @@ FAULTS_AT_LEAST: Final = 2
 
 
 class Slots(NamedTuple):
-    """The equal parts of the load phase that have one random fault each. `wanted` exceeds `count` if time is short."""
+    """The equal parts of the load phase that have one random fault each. `wanted` exceeds `number` if time is short."""
 
     first_ns: int  # when the first begins
     span_ns: int  # of all together
-    count: int
+    number: int
     wanted: int
 
     @property
     def length_ns(self) -> int:
         """The length of one slot."""
-        return self.span_ns // self.count
+        return self.span_ns // self.number
 
 
 def slots_of(plan: Plan) -> Slots:
@@ -95,7 +95,7 @@ def interval_remarks(plan: Plan) -> list[str]:
     slots = slots_of(plan)
     instead = f"faults come every {slots.length_ns / 1e9:.3g} s instead of every {nemesis.interval}"
     if slots.length_ns < nemesis.interval.ns:
-        return [f"{instead}, so that {slots.count} fit into time_limit = {plan.time_limit}"]
+        return [f"{instead}, so that {slots.number} fit into time_limit = {plan.time_limit}"]
     if _interval_ns(plan) > nemesis.interval.ns and "nemesis.interval" in plan.written.paths:
         return [f"{instead}, since each lasts {nemesis.lasting}; nemesis.overlap = true lets them overlap"]
     return []

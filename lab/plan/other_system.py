@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from lab.errors import PlanError
 from lab.plan.mistakes import SYSTEM, ParsedToml, value_at
-from lab.plan.plan import ROCKETMQ
+from lab.plan.plan import ROCKETMQ, Plan
 from lab.plan.plan_from_tables import CUTS
 from lab.plan.settings.assignments import SETTING_TABLES
 from lab.plan.shipped_plans import SHIPPED, plans_by_system
@@ -61,3 +61,8 @@ def _ways_out(name: str, system: str) -> str:
 
 def _table(tables: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     return table if isinstance(table := tables.get(name), Mapping) else {}
+
+
+def is_for_same_system(plan: Plan, other: Plan) -> bool:
+    """Return whether two plans name the same system, so that their other keys can be compared."""
+    return plan.cluster.system == other.cluster.system

@@ -119,3 +119,8 @@ def names_text() -> str:
 def stands_for_a_plan(path: PurePath) -> bool:
     """Return whether a file that is given in place of a plan is the system of a default plan."""
     return is_compose_file(path.name)
+
+
+def asks_for_built_in_broker(system: str | None, *, simulated: bool) -> bool:
+    """Return whether --system names the built-in broker, or is left out of a simulated run."""
+    return system_named(system) == OWN_NODES if system else simulated

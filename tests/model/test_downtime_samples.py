@@ -22,7 +22,7 @@ def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_
 
 @pytest.mark.slow
 def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_path):
-    order = Order(SOUND, ("kill-leader",), downtime_s=8.0, first_defects=(Defect(STANDSTILL, 1.0, 6.0),))
+    order = Order(SOUND, ("kill-leader",), downtime_s=8.0, first_defects=(Defect(STANDSTILL, 5.0, 6.0),))
     assessment, runs = assessed(order, tmp_path)
     (candidate,) = assessment.candidates
     (row,) = assessment.rows

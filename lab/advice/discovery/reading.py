@@ -34,9 +34,9 @@ from lab.plan.mistakes import ParsedToml
 from lab.plan.plan import ROCKETMQ
 from lab.plan.planfile import stands_for_default_plan
 from lab.plan.shipped_plans import find_plan
-from lab.plan.system_names import OWN_NODES, names_text, system_named
+from lab.plan.system_names import asks_for_built_in_broker, names_text
 from lab.stages.checking.options import RunOptions, parse_properties
-lazy from lab.advice.brokers.rocketmq.built_in_cluster import on_built_in_broker
+lazy from lab.advice.brokers.rocketmq.built_in_cluster import on_built_in_broker, refuse_other_brokers
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
@@ -82,7 +82,7 @@ def read_configuration(
     """
     _check_replicas(replicas)
     has_files = source is not None and _has_users_files(source, runs_containers=with_server)
-    is_built_in = has_files and (system_named(system) == OWN_NODES if system else simulated)
+    is_built_in = has_files and asks_for_built_in_broker(system, simulated=simulated)
     named = Named(
         source,
         system=ROCKETMQ if is_built_in and system else system,
@@ -108,9 +108,8 @@ def _read_for_built_in_broker(named: Named) -> Configuration:
     assert named.source is not None
     wanted = Choice(named.system, named.cluster)
     cluster = find_users_cluster(named.source, wanted, program=named.program)
-    if cluster is None or cluster.found.system != ROCKETMQ:
-        found = f"has the files of {cluster.found.system}" if cluster else "has no file of a RocketMQ broker"
-        raise PlanError(printable(f"{named.source} {found}; the built-in broker and --simulated take only RocketMQ's"))
+    refuse_other_brokers(named.source, cluster.found.system if cluster else None)
+    assert cluster is not None
     options = _run_options(named)
     source = ParsedToml(str(named.source))
     of_apache = complete_configuration(cluster.configuration(options, named.topic), options, source, None)

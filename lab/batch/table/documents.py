@@ -90,7 +90,7 @@ def render_page(result: BatchResult, page: Path, data: tuple[str, ...] = ()) -> 
         ("Equal in all cells: ", *((setting, " ") for setting in settings)) if settings else "",
         ("The table as ", *((link, " ") for link in links)) if links else "",
     ]
-    figures = [
+    figures: list[Block] = [
         Group([full_table(result, folder)], "results"),
         *(Paragraph(one, is_minor=True) for one in about_figures),
     ]

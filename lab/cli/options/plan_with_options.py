@@ -12,10 +12,10 @@ from lab.plan.toml_reader import read_source
 from lab.recording.rundir import RunDir
 lazy from lab.cli.options.files_as_plan import refuse_users_files
 lazy from lab.cli.plan_on_files import tables_with_files, with_weakest_group
-lazy from lab.plan.build_paths import with_located_builds
 lazy from lab.plan.other_system import for_system, with_default_release
 lazy from lab.plan.plan import Plan
 lazy from lab.plan.planfile import stands_for_default_plan
+lazy from lab.plan.user_paths import with_located_builds
 lazy from lab.stages.checking.checked_plan import plan_of_tables
 lazy from lab.stages.checking.options import RunOptions, apply_options, default_tables, option_origins
 lazy from lab.stages.checking.upgrade import with_upgrade

@@ -205,7 +205,7 @@ def drawn_faults(plan: Plan, seed: int) -> list[FaultPlan]:
     shape_rng = random_stream(seed, "shapes")
     specs = {entry: _in_rounds(shaped_faults(entry, plan.cluster), shape_rng) for entry in nemesis.faults}
     drawn = []
-    for number in range(slots.count):
+    for number in range(slots.number):
         spec = next(specs[next(entries)])
         slack = slot if nemesis.overlap else slot - lasting
         at_ns = min(quiet + number * slot + int(rng.uniform(0, 0.5) * slack), quiet + span - lasting)

@@ -68,7 +68,8 @@ def _in_nodes_table(plan: Plan, mistake: Mistake) -> Mistake:
     """Return a mistake of a single node's plan with its place in the plan that the user has written."""
     key = str(mistake.at[-1]) if mistake.at else ""
     slots = (own.slot for own in assignments_in({NODES: plan.nodes}) if f".{key}".endswith(f".{own.key}"))
-    return replace(mistake, at=next(slots, None) or mistake.at)
+    slot = next(slots, None)
+    return replace(mistake, at=slot or mistake.at)
 
 
 def with_aim(plan: Plan) -> Plan:

@@ -1,12 +1,13 @@
 """Moves the cluster of a user's RocketMQ files to the built-in broker, and lists the settings that this lacks."""
 
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, Final
 
 from checkers.text.escaping import printable
 from lab.advice.config_parsing.configuration import Configuration
 from lab.errors import PlanError
-from lab.plan.plan import CONTROLLER, DLEDGER
+from lab.plan.plan import CONTROLLER, DLEDGER, ROCKETMQ
 from lab.plan.plan_from_tables import plan_from_tables
 from lab.plan.settings.assignments import Assignment, Layer, Origin, Slot
 from lab.plan.settings.declared import Scope
@@ -19,6 +20,13 @@ from lab.systems.rocketmq.built_in.own_settings import is_modelled
 from lab.systems.rocketmq.setting_values import resolved
 
 FLUSH: Final = "flushDiskType"
+
+
+def refuse_other_brokers(source: Path, system: str | None) -> None:
+    """Raise PlanError unless the `system` whose files were found in `source` is RocketMQ."""
+    if system != ROCKETMQ:
+        found = f"has the files of {system}" if system else "has no file of a RocketMQ broker"
+        raise PlanError(printable(f"{source} {found}; the built-in broker and --simulated take only RocketMQ's"))
 
 
 def on_built_in_broker(of_apache: Configuration) -> Configuration:

@@ -21,7 +21,7 @@ from lab.systems.toolchains.java_releases import Release
 
 ROOT = Path(__file__).parents[4]
 MAY_ASK = ("lab/systems/", "lab/plan/", "lab/advice/advisors.py", "lab/advice/brokers/")
-ONLY_ROCKETMQ = {"lab/advice/audit/proof/failure_domains.py", "lab/cli/batches/scenarios.py"}
+ONLY_ROCKETMQ = {"lab/advice/audit/proof/failure_domains.py", "lab/cli/batches/scenario_catalogue.py"}
 """The audit and the scenarios are for RocketMQ alone. They may tell our nodes from a release, and ask nothing else."""
 QUESTIONS = {"has_system_file", "names_compose_file", "names_file", "COMPOSE_SUFFIXES", "SYSTEM_FILE_SUFFIX"}
 LISTS = {"ENTRIES", "SHIPPED_SYSTEMS", "SERVERS", "ROCKETMQ", "OWN_NODES"}

@@ -1,4 +1,4 @@
-"""Finds and rewrites the paths by which a plan names a user's own builds of a server or a client."""
+"""Finds and rewrites the paths by which a plan names a user's own builds and Python or compose files."""
 
 import os
 import re
@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from lab.plan.mistakes import ParsedToml, value_at
-from lab.plan.plan import names_folder
+from lab.plan.plan import Plan, names_folder
 from lab.plan.system_names import is_compose_file
 
 _KEYS: Final = (("cluster", "version"), ("load", "client_version"))
@@ -18,6 +18,17 @@ _OF_ROLL: Final = re.compile(r"(?<=,version=)[^,]+")
 def with_builds_relative_to(tables: Mapping[str, Any], folder: Path) -> dict[str, Any]:
     """Return the tables for a plan in this folder, from ones whose builds are absolute or in the current folder."""
     return _rewritten(tables, lambda text: _relative(text, folder) if names_folder(text) else text)
+
+
+def with_own_files_at(tables: Mapping[str, Any], plan: Plan, moved: Callable[[str], str]) -> dict[str, Any]:
+    """Return a plan's tables with the paths that `moved` gives for the files of its system, workload and checks."""
+    changed = dict(tables)
+    if plan.cluster.names_file:
+        changed["cluster"] = {**tables["cluster"], "system": moved(plan.cluster.system)}
+    if plan.load.has_workload_file:
+        changed["load"] = {**tables["load"], "workload": moved(plan.load.workload)}
+    changed["files"] = [path for path in map(moved, plan.files) if os.sep in path] or None  # others are found by name
+    return changed
 
 
 def with_located_builds(source: ParsedToml) -> ParsedToml:
